@@ -50,6 +50,10 @@ pub struct ShardArgs {
     /// never. All nodes need the same value.
     #[arg(long, env = "OMMA_REPLACE_AFTER", default_value_t = 600, value_name = "SECONDS")]
     pub replace_after: u64,
+    /// Remember each write for at least this many seconds, so that a retry with its request id has no second effect.
+    #[arg(long, env = "OMMA_RETRY_WINDOW", default_value_t = 600, value_name = "SECONDS",
+          value_parser = clap::value_parser!(u64).range(1..=7 * 86_400))]
+    pub retry_window: u64,
     /// Flush a replica's state, and allow its log to be truncated, after this many log entries.
     #[arg(long, default_value_t = 5_000, value_name = "ENTRIES")]
     pub snapshot_every: u64,

@@ -274,9 +274,7 @@ impl Table {
         keyspace.rotate_memtable_and_wait().and_then(|()| keyspace.major_compact()).map_err(|e| inner.error(e))?;
         // The engine deletes the old files when it next replaces a memtable that has entries, such as the removal of a key that no
         // table has.
-        let mut any = Batch::default();
-        any.remove([0]);
-        self.apply(any)?;
+        self.remove([0])?;
         keyspace.rotate_memtable_and_wait().map_err(|e| inner.error(e))
     }
 
@@ -291,6 +289,16 @@ impl Table {
             }
         }
         changes.commit().map_err(|e| inner.error(e))
+    }
+
+    /// Sets `key`.
+    pub fn insert(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), StoreError> {
+        self.apply(Batch([(key.as_ref().into(), Some(value.as_ref().into()))].into()))
+    }
+
+    /// Removes `key`, if it is there.
+    pub fn remove(&self, key: impl AsRef<[u8]>) -> Result<(), StoreError> {
+        self.apply(Batch([(key.as_ref().into(), None)].into()))
     }
 
     /// Removes all entries whose keys begin with `prefix`; returns their number. Works in batches, so it is not atomic.

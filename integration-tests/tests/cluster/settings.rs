@@ -1,12 +1,12 @@
-//! Tests settings of collections: aliases that are switched under load, and images that expire.
+//! Tests settings: aliases that are switched under load, images that expire, and the retry window.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use omma_common::error::{Reason, reason_of};
-use omma_integration_tests::client::{by_vector, ids, vector_image};
-use omma_integration_tests::cluster::Cluster;
+use omma_integration_tests::client::{by_vector, ids, request_id, vector_image};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::*;
@@ -85,5 +85,24 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
         ensure!(begun.elapsed() < PATIENCE, "they are not deleted");
         sleep(Duration::from_millis(200)).await;
     }
+    Ok(())
+}
+
+/// Until the window has passed, a retry has no effect. Then its request id is new again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
+    const WINDOW: Duration = Duration::from_secs(2);
+    let cluster = Cluster::start(ClusterOptions::single("retry_window").shard_flags(&["--retry-window", "2"])).await?;
+    let client = cluster.client()?;
+    client.create("c", Some(2)).await?;
+    client.store("c", vec![vector_image("first", vec![0.0, 1.0])], PATIENCE).await?;
+    let images = vec![vector_image("a", vec![1.0, 0.0])];
+    let request = PutImagesRequest { collection: "c".into(), images, request_id: request_id() };
+    let begun = Instant::now();
+    while client.images().put_images(request.clone()).await?.into_inner().results[0].effect() == PutEffect::Created {
+        ensure!(begun.elapsed() < PATIENCE, "the request is never forgotten");
+        sleep(Duration::from_millis(50)).await;
+    }
+    ensure!(begun.elapsed() >= WINDOW, "forgotten after {:?}", begun.elapsed());
     Ok(())
 }

@@ -1308,7 +1308,7 @@ pub struct ImageCommand {
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub command: ::core::option::Option<image_command::Command>,
 }
 /// Nested message and enum types in `ImageCommand`.
@@ -1327,6 +1327,8 @@ pub mod image_command {
         Import(super::ImportRecords),
         #[prost(message, tag = "8")]
         Purge(super::PurgeRecords),
+        #[prost(message, tag = "9")]
+        Forget(super::ForgetOutcomes),
     }
 }
 impl ::prost::Name for ImageCommand {
@@ -1504,6 +1506,23 @@ impl ::prost::Name for PurgeRecords {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.PurgeRecords".into()
+    }
+}
+/// Forgets the outcomes of old requests. Their request ids count as new from then on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetOutcomes {
+    /// Log index of the newest outcome to forget.
+    #[prost(uint64, tag = "1")]
+    pub until_index: u64,
+}
+impl ::prost::Name for ForgetOutcomes {
+    const NAME: &'static str = "ForgetOutcomes";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ForgetOutcomes".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ForgetOutcomes".into()
     }
 }
 /// Result of a command.

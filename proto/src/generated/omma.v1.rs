@@ -3249,8 +3249,8 @@ pub struct PutImagesRequest {
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<NewImage>,
     /// A UUID. A retry with the same request id has no second effect and gets the answer of the first call. Another
-    /// request with the same id is refused. Each shard group remembers its last 65,536 requests, fewer if they were large:
-    /// under the heaviest load those of half a minute. A later retry takes effect again, so retry for seconds, not hours.
+    /// request with the same id is refused. The cluster remembers a request for at least ten minutes (the shard nodes'
+    /// `--retry-window`), whatever the load. A later retry counts as a new request.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
 }

@@ -24,7 +24,7 @@ impl ShardApi {
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let (node, group) = (self.node.clone(), target.group_id);
         let taken = blocking(move || {
-            shard.state.backup_snapshot(target.collection_uid).map_err(|error| node.read_error(group, &error))
+            shard.state.backup_snapshot(target.collection_uid).map_err(|error| node.read_error(group, error))
         });
         Ok(BeginGroupBackupResponse { node_id: self.node.node_id, ..taken.await? })
     }
@@ -42,7 +42,7 @@ impl ShardApi {
             let _permit = permit;
             let read =
                 shard.state.read_group_backup(request.backup_id, target.collection_uid, request.after_key, PAGE_BYTES);
-            read.map_err(|error| node.read_error(group, &error))
+            read.map_err(|error| node.read_error(group, error))
         })
         .await
     }

@@ -8,22 +8,24 @@ use omma_proto::internal::v1::ImageRefusal;
 use crate::group::state_machine::StateError;
 use crate::store::StoreError;
 
-/// An error of the image state.
-pub(super) fn state(error: &StateError) -> ApiError {
-    let reason = match error {
-        StateError::TooLarge => return answer_too_large(),
-        StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }) => Reason::DataLoss,
-        StateError::Index(_) => Reason::Internal,
-        StateError::BackupExpired => Reason::BackupExpired,
-        StateError::TooManyBackups(_) => Reason::Overloaded,
-        StateError::Dropped => Reason::CollectionNotFound,
-        StateError::SlotsMoved => Reason::SlotsMoved,
-        StateError::DiskFull(_) => Reason::DiskFull,
-        StateError::Store(_) | StateError::File { .. } | StateError::Transfer(_) | StateError::NewerRules { .. } => {
-            Reason::Internal
-        }
-    };
-    ApiError::new(reason, error.to_string())
+impl From<StateError> for ApiError {
+    fn from(error: StateError) -> Self {
+        let reason = match &error {
+            StateError::TooLarge => return answer_too_large(),
+            StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }) => Reason::DataLoss,
+            StateError::Index(_) => Reason::Internal,
+            StateError::BackupExpired => Reason::BackupExpired,
+            StateError::TooManyBackups(_) => Reason::Overloaded,
+            StateError::Dropped => Reason::CollectionNotFound,
+            StateError::SlotsMoved => Reason::SlotsMoved,
+            StateError::DiskFull(_) => Reason::DiskFull,
+            StateError::Store(_)
+            | StateError::File { .. }
+            | StateError::Transfer(_)
+            | StateError::NewerRules { .. } => Reason::Internal,
+        };
+        ApiError::new(reason, error.to_string())
+    }
 }
 
 /// This node has no replica of the group.

@@ -30,14 +30,14 @@ impl ShardApi {
         let node = self.node.clone();
         let read = move || {
             let _permit = permit;
-            let are_still_served = shard.state.serves(&request.ids).map_err(|e| errors::state(&e))?;
+            let are_still_served = shard.state.serves(&request.ids)?;
             let expiry = Expiry::of(&target);
             let parts = ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail };
             let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&node, request.client));
             for id in &request.ids {
                 check_deadline(deadline)?;
                 let found = shard.state.get(target.collection_uid, id, parts);
-                let Some(image) = found.map_err(|e| node.read_error(target.group_id, &e))? else { continue };
+                let Some(image) = found.map_err(|e| node.read_error(target.group_id, e))? else { continue };
                 if expiry.as_ref().is_some_and(|expiry| expiry.includes(&image.attributes)) {
                     continue;
                 }
@@ -75,7 +75,7 @@ impl ShardApi {
                 slots: Some(&slots),
             };
             let page = shard.state.list(uid, &options);
-            let page = page.map_err(|e| node.read_error(target.group_id, &e))?;
+            let page = page.map_err(|e| node.read_error(target.group_id, e))?;
             let mut budget = ResponseBudget::new(&node, request.client);
             page.images.iter().try_for_each(|image| budget.take(image))?;
             Ok((page, budget))
@@ -94,7 +94,7 @@ impl ShardApi {
             let uid = target.collection_uid;
             let filter = shard.state.without_expired(uid, filter, Expiry::of(&target).as_ref());
             let counts = shard.state.count(uid, filter.as_ref(), &attributes, Some(&slot_set(&slots)));
-            counts.map_err(|e| node.read_error(target.group_id, &e))
+            counts.map_err(|e| node.read_error(target.group_id, e))
         };
         blocking(read).await
     }
@@ -118,7 +118,7 @@ impl ShardApi {
             let find = move || {
                 let _permit = permit;
                 let found = state.matching(target.collection_uid, &filter, MAX_DELETES_PER_COMMAND);
-                found.map_err(|e| node.read_error(target.group_id, &e))
+                found.map_err(|e| node.read_error(target.group_id, e))
             };
             let found = blocking(find).await?;
             if found.ids.is_empty() || deadline.left() < min_time_left {

@@ -2,7 +2,7 @@
 //! source and the target group take, and every step is in the group's log.
 
 use omma_common::deadline::Deadline;
-use omma_common::error::Reason;
+use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::image_command::Command;
@@ -59,7 +59,7 @@ impl PlacementService for Node {
         let shard = shard(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let read = blocking(move || shard.state.export(move_id, cursor.unwrap_or_default())).await;
-        Ok(Response::new(read.map_err(|e| errors::state(&e))?))
+        Ok(Response::new(read.map_err(ApiError::from)?))
     }
 
     async fn import_slots(&self, request: Request<ImportSlotsRequest>) -> RpcResult<ImportSlotsResponse> {
@@ -80,7 +80,7 @@ impl PlacementService for Node {
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let state = shard.state.clone();
         let found = blocking(move || state.next_purge(move_id, collection_uid, key)).await;
-        let Some(found) = found.map_err(|e| errors::state(&e))? else {
+        let Some(found) = found.map_err(ApiError::from)? else {
             return Ok(Response::new(PurgeSlotsResponse { done: true, ..PurgeSlotsResponse::default() }));
         };
         if !found.ids.is_empty() {

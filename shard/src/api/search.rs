@@ -25,6 +25,7 @@ use crate::images::slots::slot_set;
 use crate::images::{Expiry, ImageQuery, ImageState, colours};
 use crate::metrics::{REFUSED, SEARCH_SECONDS};
 use crate::node::{Node, Shard, blocking};
+use crate::store::StoreError;
 use omma_encoder::{Flow, TextEmbedding};
 
 /// A running search: the queries of a request, and what they have in common.
@@ -129,7 +130,7 @@ impl GroupSearch {
             None => self.state.search_in(uid, &query),
             Some(by) => self.state.search_per_value(uid, &query, by),
         };
-        let mut hits = found.map_err(|e| self.node.read_error(self.target.group_id, &e))?;
+        let mut hits = found.map_err(|e| self.node.read_error(self.target.group_id, e))?;
         SEARCH_SECONDS.observe_duration(begun.elapsed());
         if let Some(by) = by.filter(|_| !attributes) {
             hits.iter_mut().for_each(|hit| hit.attributes.retain(|name, _| *name == by.attribute));
@@ -157,12 +158,12 @@ impl ShardApi {
 
 impl Node {
     /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
-    pub(super) fn read_error(&self, group: GroupId, error: &StateError) -> ApiError {
-        let api = errors::state(error);
-        if api.reason == Reason::DataLoss && self.note_read_damage(group, error) {
+    pub(super) fn read_error(&self, group: GroupId, error: StateError) -> ApiError {
+        let is_damage = matches!(error, StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }));
+        if is_damage && self.note_read_damage(group, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
         }
-        api
+        error.into()
     }
 }
 

@@ -92,7 +92,7 @@ impl ShardApi {
 
 impl Shard {
     /// Proposes a command on the images of a collection. Returns its outcome and its log index.
-    pub(super) async fn propose(
+    pub(crate) async fn propose(
         &self,
         request_id: &str,
         uid: u64,
@@ -163,7 +163,7 @@ impl Prepare<'_> {
         let (state, uid, id, bytes) = (self.state.clone(), self.target.collection_uid, id.to_owned(), picture.clone());
         let lookup = move || (blake3::hash(&bytes).as_bytes().to_vec(), state.stored(uid, &id));
         let (digest, stored) = blocking(lookup).await;
-        match stored.map_err(|e| errors::state(&e))? {
+        match stored? {
             Some(stored) if stored.content_digest == digest && !reencode => return Ok(stored),
             _ => {}
         }

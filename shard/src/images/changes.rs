@@ -7,6 +7,7 @@ mod records;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use omma_common::slot::slot_of;
@@ -19,12 +20,11 @@ use prost::Message;
 
 use super::command::{fingerprint, parts, refused, slot_of_part};
 use super::contents::Contents;
-use super::dedup_cache::DedupCache;
 use super::keys::{self, RECORDS_PER_COMMAND, RecordKey};
 use super::records::{count_record, write_record};
 use super::slots::Slots;
-use super::{digest, retry};
-use crate::format::seal_message;
+use super::{digest, outcomes, retry};
+use crate::format::seal;
 use crate::group::state_machine::StateError;
 use crate::store::Batch;
 
@@ -35,7 +35,12 @@ pub(super) type ChangedRecords = BTreeMap<(u64, RecordKey), Option<(StoredRecord
 pub(super) struct PendingChanges<'a> {
     /// The state before the batch.
     contents: &'a Contents,
-    dedup_cache: &'a mut DedupCache,
+    /// The outcomes after the batch, of the requests that it gives one.
+    outcomes: HashMap<(u64, String), Vec<StoredOutcome>>,
+    /// After the batch, outcomes are forgotten up to this log index.
+    pub(super) forgotten: u64,
+    /// Approximate size of what the batch removes.
+    pub(super) removed_bytes: u64,
     /// The records of image ids that the batch changes.
     ids: HashMap<(u64, String), Option<RecordKey>>,
     /// The records that the batch writes and removes.
@@ -48,10 +53,12 @@ pub(super) struct PendingChanges<'a> {
 }
 
 impl<'a> PendingChanges<'a> {
-    pub(super) fn new(contents: &'a Contents, dedup_cache: &'a mut DedupCache) -> Self {
+    pub(super) fn new(contents: &'a Contents) -> Self {
         Self {
             contents,
-            dedup_cache,
+            outcomes: HashMap::new(),
+            forgotten: contents.forgotten.load(Ordering::Relaxed),
+            removed_bytes: 0,
             ids: HashMap::new(),
             records: BTreeMap::new(),
             collections: HashMap::new(),
@@ -67,13 +74,12 @@ impl<'a> PendingChanges<'a> {
         else {
             return Ok(refused(ImageRefusal::Invalid).encode_to_vec().into());
         };
-        let (fingerprint, parts) = match request_id.is_empty() {
-            true => (Bytes::new(), Vec::new()),
-            false => (fingerprint(&operation), parts(&operation)),
-        };
-        let may_be_new = |part| self.slots.may_be_new(slot_of_part(part));
-        let stored = self.dedup_cache.get(uid, &request_id);
-        let known = match retry::look_up(stored, &fingerprint, &parts, may_be_new) {
+        if request_id.is_empty() {
+            return Ok(self.execute(uid, index, operation)?.encode_to_vec().into());
+        }
+        let (fingerprint, parts) = (fingerprint(&operation), parts(&operation));
+        let stored = self.outcomes_of(uid, &request_id)?;
+        let known = match retry::look_up(&stored, &fingerprint, &parts, |p| self.slots.may_be_new(slot_of_part(p))) {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known) => known,
         };
@@ -86,17 +92,10 @@ impl<'a> PendingChanges<'a> {
         let encoded = Bytes::from(outcome.encode_to_vec());
         // If slots have moved, the command had no effect here: the images may be in another group now, or come here
         // later. So the outcome is not stored.
-        if !request_id.is_empty() && outcome.refusal() != ImageRefusal::SlotsMoved {
+        if outcome.refusal() != ImageRefusal::SlotsMoved {
             let (collection_uid, outcome, position) = (uid, encoded.clone(), 0);
-            self.store_outcome(StoredOutcome {
-                index,
-                collection_uid,
-                request_id,
-                outcome,
-                fingerprint,
-                parts,
-                position,
-            });
+            let new = StoredOutcome { index, collection_uid, request_id, outcome, fingerprint, parts, position };
+            self.store_outcome(stored, new);
         }
         Ok(encoded)
     }
@@ -109,6 +108,11 @@ impl<'a> PendingChanges<'a> {
             Command::StepSlots(step) => Ok(self.step_slots(index, &step)),
             Command::Import(import) => self.import(uid, index, import),
             Command::Purge(purge) => self.purge(uid, purge),
+            Command::Forget(forget) => {
+                self.forgotten = self.forgotten.max(forget.until_index.min(index));
+                self.batch.insert(keys::FORGOTTEN, seal(&self.forgotten.to_be_bytes()));
+                Ok(ImageOutcome::default())
+            }
         }
     }
 
@@ -165,11 +169,19 @@ impl<'a> PendingChanges<'a> {
         Ok(effect)
     }
 
-    pub(super) fn store_outcome(&mut self, outcome: StoredOutcome) {
-        self.batch.insert(keys::outcome(outcome.index, outcome.position), seal_message(&outcome));
-        for (index, position) in self.dedup_cache.insert(outcome) {
-            self.batch.remove(keys::outcome(index, position));
+    /// The outcomes of a request after the changes so far.
+    pub(super) fn outcomes_of(&self, uid: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
+        match self.outcomes.get(&(uid, request_id.to_owned())) {
+            Some(changed) => Ok(changed.iter().filter(|outcome| outcome.index > self.forgotten).cloned().collect()),
+            None => outcomes::of_request(&self.contents.table, self.forgotten, uid, request_id),
         }
+    }
+
+    /// Stores `outcome` beside `known`, the other outcomes of its request.
+    pub(super) fn store_outcome(&mut self, mut known: Vec<StoredOutcome>, outcome: StoredOutcome) {
+        let request = (outcome.collection_uid, outcome.request_id.clone());
+        outcomes::add(&mut self.batch, &mut known, outcome);
+        self.outcomes.insert(request, known);
     }
 }
 

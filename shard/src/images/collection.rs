@@ -79,6 +79,11 @@ pub(super) fn dropped(uid: u64) -> StoredCollection {
     StoredCollection { uid, dropped: true, ..StoredCollection::default() }
 }
 
+/// Size of a collection's embeddings and thumbnails.
+pub(super) fn data_bytes(stored: &StoredCollection) -> u64 {
+    stored.thumbnail_bytes + stored.image_count * u64::from(stored.dimension) * size_of::<f32>() as u64
+}
+
 /// A collection that is not dropped.
 struct Entry {
     stored: StoredCollection,

@@ -38,7 +38,7 @@ pub(super) fn fingerprint(command: &Command) -> Bytes {
         }
         Command::Drop(_) => add(&mut hasher, b"drop"),
         // These carry no request id.
-        Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) => {}
+        Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
 }

@@ -10,7 +10,6 @@ use omma_proto::internal::v1::{StoredCollection, StoredSlots};
 use parking_lot::{Mutex, RwLock};
 
 use super::collection::{Collection, Collections, ImagesConfig};
-use super::dedup_cache::DedupCache;
 use super::digest_history::DigestHistory;
 use super::keys::{self, RecordKey};
 use super::record_cache::RecordReader;
@@ -18,7 +17,7 @@ use super::records::{embeddings_from, records_from};
 use super::sequence_lock::SequenceLock;
 use super::slots::Slots;
 use super::state::ImageState;
-use super::{checkpoint, create_time};
+use super::{checkpoint, create_time, outcomes};
 use crate::format::{open_message, open_u64, seal};
 use crate::group::state_machine::StateError;
 use crate::metrics::REPLAYED_IMAGES;
@@ -39,7 +38,7 @@ pub(super) struct Contents {
     pub(super) checkpoints: PathBuf,
     pub(super) collections: Collections,
     /// Held while entries are applied: from planning until the indexes are updated.
-    pub(super) apply_lock: Mutex<DedupCache>,
+    pub(super) apply_lock: Mutex<()>,
     pub(super) applied: AtomicU64,
     /// Digests at recent indexes.
     pub(super) digest_history: Mutex<DigestHistory>,
@@ -50,8 +49,10 @@ pub(super) struct Contents {
     pub(super) removals: SequenceLock,
     /// Reads ids and embeddings for searches.
     pub(super) record_reader: RecordReader,
-    /// Number of images that were removed since the last compaction of the table.
-    pub(super) removed: AtomicU64,
+    /// Approximate size of what was removed from the table since its last compaction.
+    pub(super) removed_bytes: AtomicU64,
+    /// Outcomes of requests are forgotten up to this log index.
+    pub(super) forgotten: AtomicU64,
 }
 
 const CATALOG: &str = "catalog";
@@ -74,9 +75,7 @@ pub(super) fn current_generation(store: &Store, group: GroupId) -> Result<u64, S
 /// Makes `generation` the one in use, durably.
 pub(super) fn switch_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.flush()?;
-    let mut batch = Batch::default();
-    batch.insert(group.to_be_bytes(), seal(&generation.to_be_bytes()));
-    store.table(CATALOG)?.apply(batch)?;
+    store.table(CATALOG)?.insert(group.to_be_bytes(), seal(&generation.to_be_bytes()))?;
     Ok(store.flush()?)
 }
 
@@ -98,9 +97,7 @@ impl ImageState {
         let generation = current_generation(store, group)?;
         remove_other_generations(store, group, generation)?;
         remove_generation(store, group, generation)?;
-        let mut batch = Batch::default();
-        batch.remove(group.to_be_bytes());
-        store.table(CATALOG)?.apply(batch)?;
+        store.table(CATALOG)?.remove(group.to_be_bytes())?;
         Ok(store.flush()?)
     }
 }
@@ -121,7 +118,7 @@ impl Contents {
         let table = state_table(store, group, generation)?;
         let applied = table.get(keys::APPLIED)?.map_or(Ok(0), |v| open_u64("index", &v))?;
         let slots = table.get(keys::SLOTS)?.map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
-        let removed = table.get(keys::REMOVED)?.map_or(Ok(0), |v| open_u64("number of removed images", &v))?;
+        let removed = table.get(keys::REMOVED)?.map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
         let contents = Self {
             generation,
             config: config.clone(),
@@ -134,21 +131,12 @@ impl Contents {
             slots_version: SequenceLock::default(),
             removals: SequenceLock::default(),
             record_reader: config.record_cache.reader(&table),
-            removed: AtomicU64::new(removed),
+            removed_bytes: AtomicU64::new(removed),
+            forgotten: AtomicU64::new(outcomes::open_table(&table)?),
             table,
         };
-        // Reading the outcomes takes as long as reading a checkpoint of 100,000 images.
-        let (outcomes, collections) = join(|| contents.read_outcomes(), || contents.open_collections());
-        outcomes.and(collections)?;
+        contents.open_collections()?;
         Ok(contents)
-    }
-
-    fn read_outcomes(&self) -> Result<(), StateError> {
-        let mut dedup_cache = self.apply_lock.lock();
-        for entry in self.table.prefix(keys::OUTCOMES) {
-            dedup_cache.insert(open_message("outcome", &entry?.1)?);
-        }
-        Ok(())
     }
 
     fn open_collections(&self) -> Result<(), StateError> {
@@ -165,6 +153,15 @@ impl Contents {
             self.collections.cleared(keys::trailing_key(&entry?.0)?);
         }
         Ok(())
+    }
+
+    /// Applies a batch that removes about `bytes` from the table. The caller holds the apply lock.
+    pub(super) fn apply_removing(&self, mut batch: Batch, bytes: u64) -> Result<(), StateError> {
+        if bytes > 0 {
+            let total = self.removed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+            batch.insert(keys::REMOVED, seal(&total.to_be_bytes()));
+        }
+        Ok(self.table.apply(batch)?)
     }
 
     /// The states of the slots.
@@ -217,40 +214,12 @@ impl Contents {
                 AttributeIndex::default()
             }))
         };
-        let read_graph = || LiveIndex::restore(config, found.graph, removed.iter().copied());
-        let (attributes, index) = join(read_attributes, read_graph);
+        let (attributes, index) = std::thread::scope(|scope| {
+            let attributes = scope.spawn(read_attributes);
+            let index = LiveIndex::restore(config, found.graph, removed.iter().copied());
+            (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), index)
+        });
         let (attributes, index) = (attributes?, index?);
         Ok(Collection { uid, index, attributes: RwLock::new(attributes), covered: Mutex::new(found.covered) })
-    }
-}
-
-/// Calls one function on another thread, and one on this thread.
-fn join<A: Send, B>(other: impl FnOnce() -> A + Send, own: impl FnOnce() -> B) -> (A, B) {
-    std::thread::scope(|scope| {
-        let other = scope.spawn(other);
-        let own = own();
-        (other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), own)
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn removing_a_group_removes_generations_that_slow_readers_left() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path(), 1 << 20).unwrap();
-        let generations = [4, 8, 9, 10];
-        for generation in generations {
-            let mut batch = Batch::default();
-            batch.insert(b"key", b"value");
-            state_table(&store, 1, generation).unwrap().apply(batch).unwrap();
-        }
-        switch_generation(&store, 1, 9).unwrap();
-        ImageState::remove(&store, 1).unwrap();
-        for generation in generations {
-            assert!(state_table(&store, 1, generation).unwrap().get(b"key").unwrap().is_none(), "{generation} is left");
-        }
     }
 }

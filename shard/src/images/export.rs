@@ -5,25 +5,24 @@
 //! stores the end with the records. So the process that copies the batches needs no state.
 
 use omma_common::slot::{SlotSet, slot_of};
-use omma_proto::internal::v1::{
-    ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection, StoredOutcome,
-};
+use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};
 use prost::Message;
 
 use super::command::slot_of_part;
 use super::contents::Contents;
 use super::keys::{self, RecordKey};
+use super::outcomes;
 use super::records::{put_record, records_from};
 use super::slots::slot_set;
 use super::state::ImageState;
-use crate::format::{open, open_message};
+use crate::format::open;
 use crate::group::state_machine::StateError;
 
 /// Most entries of a batch: removals, records and outcomes together.
 const MAX_ENTRIES: usize = 512;
 /// Approximate limit for the bytes of a batch.
 const MAX_BYTES: usize = 1 << 20;
-/// Most records that are scanned for one batch.
+/// Most records, or outcomes, that are scanned for one batch.
 const MAX_SCANNED: usize = 20_000;
 /// The cursor's collection uid while outcomes are read, which come after all collections.
 const OUTCOMES_UID: u64 = u64::MAX;
@@ -191,10 +190,9 @@ impl ChangeReader<'_> {
 
     /// Reads stored outcomes, and returns whether the end was reached. Outcomes of one log entry stay together.
     fn outcomes(&mut self) -> Result<bool, StateError> {
-        let range = keys::outcome(self.at.key + 1, 0)..keys::outcome(self.at.until + 1, 0);
-        for entry in self.contents.table.range(range) {
-            let stored: StoredOutcome = open_message("outcome", &entry?.1)?;
-            if stored.index != self.at.key && self.is_full() {
+        for (scanned, stored) in outcomes::between(&self.contents.table, self.at.key, self.at.until).enumerate() {
+            let stored = stored?;
+            if stored.index != self.at.key && (self.is_full() || scanned >= MAX_SCANNED) {
                 return Ok(false);
             }
             self.at.key = stored.index;

@@ -2,7 +2,7 @@
 //!
 //! | prefix | key | value |
 //! |---|---|---|
-//! | `m` | name | Raft's state, the applied index, the slots, and the number of removed images |
+//! | `m` | name | Raft's state, the applied index, the slots, and more: see the constants |
 //! | `c` | uid | collection |
 //! | `e` | uid | nothing: the collection is dropped, and its records are removed |
 //! | `i` | uid, image id | record key |
@@ -11,6 +11,7 @@
 //! | `p` | uid, record key | thumbnail |
 //! | `t` | uid, record key | tombstone: a removed record that a graph may still hold |
 //! | `q` | log index, and a position if it came with a move of slots | outcome of a request that had a request id |
+//! | `u` | uid, request id | log indexes and positions of the request's outcomes |
 //! | `d` | move id, uid, log index × 4096 + position | id of an image that was removed while its slot moved away |
 
 use crate::format::{damaged, open_u64};
@@ -41,16 +42,16 @@ pub(super) const RAFT: &[u8] = b"mraft";
 pub(super) const APPLIED: &[u8] = b"mapplied";
 /// Key of the slots' states, stored once a slot has moved.
 pub(super) const SLOTS: &[u8] = b"mslots";
-/// Key of the number of images that were removed since the last compaction.
+/// Key of the approximate number of bytes that were removed since the last compaction.
 pub(super) const REMOVED: &[u8] = b"mremoved";
+/// Key of the log index up to which outcomes are forgotten.
+pub(super) const FORGOTTEN: &[u8] = b"mforgotten";
 /// Prefix of all recorded removals from moving slots.
 pub(super) const REMOVALS: &[u8] = b"d";
 /// Prefix of all collections.
 pub(super) const COLLECTIONS: &[u8] = b"c";
 /// Prefix of all entries under [`cleared`].
 pub(super) const CLEARED: &[u8] = b"e";
-/// Prefix of all stored outcomes.
-pub(super) const OUTCOMES: &[u8] = b"q";
 
 fn join(prefix: u8, uid: u64, rest: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(9 + rest.len());
@@ -88,12 +89,10 @@ pub(super) fn tombstone(uid: u64, key: RecordKey) -> Vec<u8> {
     join(b't', uid, &key.to_be_bytes())
 }
 pub(super) fn outcome(index: u64, position: u32) -> Vec<u8> {
-    let mut key = OUTCOMES.to_vec();
-    key.extend(index.to_be_bytes());
-    if position > 0 {
-        key.extend(position.to_be_bytes());
-    }
-    key
+    if position == 0 { join(b'q', index, &[]) } else { join(b'q', index, &position.to_be_bytes()) }
+}
+pub(super) fn request(uid: u64, request_id: &str) -> Vec<u8> {
+    join(b'u', uid, request_id.as_bytes())
 }
 pub(super) fn removal(move_id: u64, uid: u64, key: RecordKey) -> Vec<u8> {
     join(b'd', move_id, &[uid.to_be_bytes(), key.to_be_bytes()].concat())

@@ -1,5 +1,5 @@
 //! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
-//! what is left of dropped collections.
+//! what is left of dropped collections and forgotten outcomes.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::collection::Collection;
 use super::compaction::IDLE_TIME;
 use super::contents::Contents;
 use super::state::Inner;
-use super::{checkpoint, compaction, keys};
+use super::{checkpoint, compaction, keys, outcomes};
 use crate::group::state_machine::StateError;
 use crate::metrics::{CHECKPOINT_SECONDS, REBUILDS};
 use crate::store::Batch;
@@ -36,8 +36,13 @@ impl Maintenance {
     pub(super) fn start(state: Arc<Inner>) -> Result<Self, StateError> {
         let (running, stopped) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new().name(format!("images-{}", state.group)).spawn(move || {
-            let mut schedule =
-                Schedule { stopped, upkeep: Instant::now(), waits_for_disk: false, last_applied: (0, Instant::now()) };
+            let mut schedule = Schedule {
+                stopped,
+                upkeep: Instant::now(),
+                waits_for_disk: false,
+                removed_outcomes: 0,
+                last_applied: (0, Instant::now()),
+            };
             let mut wait = Duration::ZERO;
             while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
                 // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
@@ -75,6 +80,8 @@ struct Schedule {
     upkeep: Instant,
     /// Whether checkpoints wait for free disk space.
     waits_for_disk: bool,
+    /// No forgotten outcome is left up to this log index.
+    removed_outcomes: u64,
     /// The applied index, and the time of its last change.
     last_applied: (u64, Instant),
 }
@@ -105,12 +112,11 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
         }
         checkpoint::remove(&contents.checkpoints, uid)?;
         // Otherwise each restart would look for the records of every collection that was ever dropped.
-        let mut batch = Batch::default();
-        batch.insert(keys::cleared(uid), []);
-        contents.table.apply(batch)?;
+        contents.table.insert(keys::cleared(uid), [])?;
         contents.collections.cleared(uid);
     }
     delete_old_removals(&contents)?;
+    busy |= outcomes::remove_forgotten(&contents, &mut schedule.removed_outcomes)?;
     compaction::compact_if_worthwhile(&contents, &mut schedule.last_applied);
     Ok(busy)
 }

@@ -4,7 +4,6 @@
 //! each image is looked up separately.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
@@ -12,7 +11,6 @@ use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, StoredOutcome};
 use prost::Message;
 
 use super::command::refused;
-use super::dedup_cache::matches_fingerprint;
 
 /// The effect on one image: a put's effect, or whether a delete found it.
 pub(super) type Effect = i32;
@@ -24,7 +22,7 @@ pub(super) type Effect = i32;
 /// `may_be_new` tells whether an image can be new although others of the request are known. All images can be new if
 /// every outcome came with slots from other groups: this group may not have got its own part of the request yet.
 pub(super) fn look_up(
-    stored: &[Arc<StoredOutcome>],
+    stored: &[StoredOutcome],
     fingerprint: &Bytes,
     parts: &[u64],
     may_be_new: impl Fn(u64) -> bool,
@@ -32,7 +30,7 @@ pub(super) fn look_up(
     if stored.is_empty() {
         return ControlFlow::Continue(Vec::new());
     }
-    if let Some(whole) = stored.iter().find(|outcome| matches_fingerprint(outcome, fingerprint)) {
+    if let Some(whole) = stored.iter().find(|outcome| outcome.fingerprint == fingerprint) {
         return ControlFlow::Break(whole.outcome.clone());
     }
     let known: Vec<_> = stored.iter().filter_map(effects).collect();
@@ -50,7 +48,7 @@ pub(super) fn look_up(
 }
 
 /// The parts of a request, and the effect on each.
-fn effects(stored: &Arc<StoredOutcome>) -> Option<(&[u64], Vec<Effect>)> {
+fn effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
     let existed = outcome.existed.iter().map(|e| Effect::from(*e));
     Some((stored.parts.as_slice(), outcome.effects.iter().copied().chain(existed).collect()))
@@ -102,32 +100,25 @@ pub(super) fn delete_outcome(existed: Vec<bool>) -> ImageOutcome {
 mod tests {
     use std::ops::ControlFlow::{Break, Continue};
 
-    use super::super::dedup_cache::DedupCache;
     use super::*;
     use omma_proto::internal::v1::DeleteRecords;
     use omma_proto::v1::PutEffect;
 
-    fn cache(all: &[(u8, &[u64], &[PutEffect])]) -> DedupCache {
-        let mut cache = DedupCache::default();
-        for (position, (fingerprint, parts, effects)) in (0..).zip(all) {
+    /// The outcomes of one request. The first is this group's own.
+    fn outcomes(all: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {
+        let outcome = |(position, (fingerprint, parts, effects)): (u32, &(u8, &[u64], &[PutEffect]))| {
             let effects = effects.iter().map(|e| *e as i32).collect();
-            cache.insert(StoredOutcome {
-                index: 7,
-                position,
-                collection_uid: 1,
-                request_id: "r".into(),
-                outcome: ImageOutcome { effects, ..ImageOutcome::default() }.encode_to_vec().into(),
-                fingerprint: vec![*fingerprint].into(),
-                parts: parts.to_vec(),
-            });
-        }
-        cache
+            let outcome = ImageOutcome { effects, ..ImageOutcome::default() }.encode_to_vec().into();
+            let (fingerprint, parts) = (vec![*fingerprint].into(), parts.to_vec());
+            StoredOutcome { position, outcome, fingerprint, parts, ..StoredOutcome::default() }
+        };
+        (0..).zip(all).map(outcome).collect()
     }
 
     type Found = ControlFlow<Bytes, Vec<Option<Effect>>>;
 
-    fn look(cache: &DedupCache, fingerprint: u8, parts: &[u64]) -> Found {
-        look_up(cache.get(1, "r"), &vec![fingerprint].into(), parts, |part| part >= 100)
+    fn look(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> Found {
+        look_up(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
     }
 
     fn id_reused() -> Found {
@@ -142,8 +133,8 @@ mod tests {
     fn parts_are_known_whichever_group_executed_them() {
         use PutEffect::{Created, Replaced};
         // One request to two groups, whose slots are now in one.
-        let both = cache(&[(1, &[5, 6], &[Created, Replaced]), (2, &[101], &[Replaced])]);
-        assert_eq!(look(&cache(&[]), 1, &[5]), Continue(vec![]));
+        let both = outcomes(&[(1, &[5, 6], &[Created, Replaced]), (2, &[101], &[Replaced])]);
+        assert_eq!(look(&outcomes(&[]), 1, &[5]), Continue(vec![]));
         assert!(is_known(look(&both, 2, &[101])));
         let effects = |all: &[PutEffect]| Found::Continue(all.iter().map(|e| Some(*e as i32)).collect());
         assert_eq!(look(&both, 3, &[6]), effects(&[Replaced]));
@@ -157,17 +148,14 @@ mod tests {
     fn imported_outcomes_do_not_block_this_groups_own_part() {
         use PutEffect::{Created, Replaced};
         // Image 5 came here with its slot, before the part with image 7 was written.
-        let mut imported = DedupCache::default();
-        let came = cache(&[(1, &[5], &[Created])]).get(1, "r")[0].clone();
-        imported.insert(StoredOutcome { position: 1, ..(*came).clone() });
+        let came = outcomes(&[(1, &[5], &[Created])]).remove(0);
+        let mut imported = vec![StoredOutcome { position: 1, ..came.clone() }];
         assert_eq!(look(&imported, 2, &[7]), Continue(vec![None]));
         assert_eq!(look(&imported, 2, &[5, 7]), Continue(vec![Some(Created as i32), None]));
-        let own =
-            StoredOutcome { index: 8, position: 0, fingerprint: vec![2].into(), parts: vec![7], ..(*came).clone() };
-        imported.insert(own);
+        imported.push(StoredOutcome { fingerprint: vec![2].into(), parts: vec![7], ..came });
         assert!(is_known(look(&imported, 2, &[7])));
         assert_eq!(look(&imported, 3, &[9]), id_reused(), "this group has executed its part");
-        assert_eq!(look(&cache(&[(1, &[5], &[Replaced])]), 2, &[7]), id_reused());
+        assert_eq!(look(&outcomes(&[(1, &[5], &[Replaced])]), 2, &[7]), id_reused());
     }
 
     #[test]

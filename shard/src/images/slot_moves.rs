@@ -69,8 +69,9 @@ impl PendingChanges<'_> {
             }
         }
         for (position, outcome) in (1..).zip(outcomes) {
-            if !self.knows_outcome(&outcome) {
-                self.store_outcome(StoredOutcome { index, position, ..outcome });
+            let known = self.outcomes_of(outcome.collection_uid, &outcome.request_id)?;
+            if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
+                self.store_outcome(known, StoredOutcome { index, position, ..outcome });
             }
         }
         Ok(ImageOutcome::default())

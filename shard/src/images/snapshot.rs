@@ -14,9 +14,9 @@ use omma_proto::internal::v1::{
 use prost::Message;
 
 use super::contents::{Contents, state_table};
-use super::keys;
 use super::records::{count_record, embedding_bytes, records_from, thumbnail, write_record};
-use crate::format::{open, open_message, seal, seal_message};
+use super::{keys, outcomes};
+use crate::format::{open, seal, seal_message};
 use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::store::{Batch, Store, TableView};
 
@@ -37,7 +37,8 @@ pub(super) fn read(contents: &Contents) -> SnapshotChunks {
     let table = contents.table.view();
     let (collections, slots) = (contents.collections.all_stored(), contents.slots());
     let live: Vec<u64> = collections.iter().filter(|c| !c.dropped).map(|c| c.uid).collect();
-    let outcomes = table.prefix(keys::OUTCOMES).map(|entry| Ok(Item::Outcome(open_message("outcome", &entry?.1)?)));
+    let remembered = outcomes::between(&table, contents.forgotten.load(Ordering::Relaxed), u64::MAX);
+    let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
     let removals = slots.current_move.as_ref().map(|m| removals(&table, m.move_id)).into_iter().flatten();
     let (applied_index, slots) = (contents.applied(), Some(slots.to_stored()));
     let start = Item::Start(SnapshotStart { format: FORMAT, applied_index, collections, slots });

@@ -190,8 +190,8 @@ impl StateMachine for ImageState {
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
         let contents = self.contents();
         let Some(last) = entries.last().map(|e| e.index) else { return Ok(Vec::new()) };
-        let mut dedup_cache = contents.apply_lock.lock();
-        let mut changes = PendingChanges::new(&contents, &mut dedup_cache);
+        let _apply_lock = contents.apply_lock.lock();
+        let mut changes = PendingChanges::new(&contents);
         let (mut outcomes, mut digests) = (Vec::with_capacity(entries.len()), Vec::new());
         for entry in &entries {
             outcomes.push(match &entry.command {
@@ -203,17 +203,13 @@ impl StateMachine for ImageState {
                 digests.push(DigestMark { applied_index: entry.index, digest });
             }
         }
-        let PendingChanges { mut batch, records, collections, slots, .. } = changes;
+        let PendingChanges { mut batch, records, collections, slots, forgotten, removed_bytes, .. } = changes;
         for (uid, collection) in &collections {
             batch.insert(keys::collection(*uid), seal_message(collection));
         }
         batch.insert(keys::RAFT, seal(&raft));
         batch.insert(keys::APPLIED, seal(&last.to_be_bytes()));
         let removed: Vec<_> = records.iter().filter(|(_, changed)| changed.is_none()).map(|(at, _)| *at).collect();
-        let dropped = collections.values().filter(|c| c.dropped).filter_map(|c| contents.collections.stored(c.uid));
-        let removed_count = removed.len() as u64 + dropped.map(|before| before.image_count).sum::<u64>();
-        let removed_before = contents.removed.load(Ordering::Relaxed);
-        batch.insert(keys::REMOVED, seal(&(removed_before + removed_count).to_be_bytes()));
 
         // Reads that run meanwhile notice that slots change, or that records are removed.
         let _slots_change = (!Arc::ptr_eq(&slots, &contents.slots())).then(|| contents.slots_version.change());
@@ -221,7 +217,7 @@ impl StateMachine for ImageState {
         // New records enter the index before the table; old ones leave it afterwards. A search that finds neither the
         // old nor the new record of an image knows that it raced with this change, and tries again.
         insert_into_indexes(&contents, &collections, &records)?;
-        contents.table.apply(batch)?;
+        contents.apply_removing(batch, removed_bytes)?;
         contents.applied.store(last, Ordering::Release);
         for (uid, key) in &removed {
             if let Some(collection) = contents.collections.live(*uid) {
@@ -232,7 +228,7 @@ impl StateMachine for ImageState {
         }
         contents.collections.update(collections.into_values());
         *contents.slots.write() = slots;
-        contents.removed.fetch_add(removed_count, Ordering::Relaxed);
+        contents.forgotten.store(forgotten, Ordering::Relaxed);
         contents.digest_history.lock().add(digests);
         Ok(outcomes)
     }

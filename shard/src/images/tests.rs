@@ -4,6 +4,7 @@
 mod comparing;
 mod eight_bits;
 mod graphs;
+mod retries;
 mod snapshots;
 
 use std::collections::BTreeMap;

@@ -16,6 +16,7 @@ mod reconcile;
 mod rejoin;
 mod repair;
 mod replica_safety;
+mod retry_window;
 pub(crate) mod slots;
 mod stores;
 
@@ -209,6 +210,7 @@ impl Node {
             reconcile::follow(&self),
             cleanup::finish_deletions(&self),
             expiry::delete_expired(&self),
+            retry_window::forget_old_outcomes(&self),
             compare::compare_replicas(&self),
             placement::drive(&self),
             slots::drive(&self),

@@ -1,16 +1,13 @@
 //! Adds deletes to the changes, and looks up what is changed or stored.
 
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{
-    DeleteRecords, ImageOutcome, ImageRefusal, PutRecord, StoredCollection, StoredOutcome, StoredRecord,
-};
+use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRefusal, PutRecord, StoredCollection, StoredRecord};
 
 use super::PendingChanges;
 use crate::group::state_machine::StateError;
-use crate::images::collection::dropped;
+use crate::images::collection::{data_bytes, dropped};
 use crate::images::command::refused;
 use crate::images::create_time::time_or_key;
-use crate::images::dedup_cache::matches_fingerprint;
 use crate::images::keys::{self, RECORDS_PER_COMMAND, RecordKey};
 use crate::images::records::{count_record, embedding_bytes, key_of, record};
 use crate::images::retry;
@@ -62,24 +59,21 @@ impl PendingChanges<'_> {
         })
     }
 
-    /// Whether an outcome from another group is known already.
-    pub(in crate::images) fn knows_outcome(&self, outcome: &StoredOutcome) -> bool {
-        let stored = self.dedup_cache.get(outcome.collection_uid, &outcome.request_id);
-        stored.iter().any(|known| matches_fingerprint(known, &outcome.fingerprint))
-    }
-
     /// Drops a collection. Its records are removed in the background: there may be millions.
     pub(in crate::images) fn drop_collection(&mut self, uid: u64) -> ImageOutcome {
         let collection = self.collection_mut(uid, 0, 0);
         let deleted_count = u32::try_from(collection.image_count).unwrap_or(u32::MAX);
-        *collection = dropped(uid);
+        self.removed_bytes += data_bytes(&std::mem::replace(collection, dropped(uid)));
         ImageOutcome { deleted_count, ..ImageOutcome::default() }
     }
 
     /// Removes a record. The caller must update the entry of its id. Returns when the image was first stored.
     pub(super) fn remove_record(&mut self, uid: u64, key: RecordKey) -> Result<Option<i64>, StateError> {
         let Some(stored) = self.record(uid, key)? else { return Ok(None) };
-        count_record(self.collection_mut(uid, 0, 0), &stored, -1);
+        let collection = self.collection_mut(uid, 0, 0);
+        let before = data_bytes(collection);
+        count_record(collection, &stored, -1);
+        self.removed_bytes += before - data_bytes(collection) + prost::Message::encoded_len(&stored) as u64;
         self.batch.remove(keys::record(uid, key));
         self.batch.remove(keys::embedding(uid, key));
         self.batch.remove(keys::thumbnail(uid, key));
