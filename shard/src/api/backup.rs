@@ -36,15 +36,9 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ReadGroupBackupResponse> {
         let (shard, target) = self.shard(request.target)?;
-        let permit = self.read_permit(0, deadline).await?;
-        let (node, group) = (self.node.clone(), target.group_id);
-        blocking(move || {
-            let _permit = permit;
-            let read =
-                shard.state.read_group_backup(request.backup_id, target.collection_uid, request.after_key, PAGE_BYTES);
-            read.map_err(|error| node.read_error(group, error))
-        })
-        .await
+        let (backup, uid, after) = (request.backup_id, target.collection_uid, request.after_key);
+        let read = move || shard.state.read_group_backup(backup, uid, after, PAGE_BYTES);
+        self.run_read(0, deadline, move |node| read().map_err(|error| node.read_error(target.group_id, error))).await
     }
 
     pub(super) async fn import_records(

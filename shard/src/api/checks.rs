@@ -4,25 +4,9 @@ use omma_common::error::{ApiError, Reason};
 
 use super::ApiResult;
 use super::metadata::cluster_forming;
-use crate::group::{GroupState, Role};
+use crate::group::GroupState;
 use crate::metrics::REFUSED;
 use crate::node::{Node, Shard};
-
-/// Refuses writes on a follower before it encodes pictures in vain. This only saves work: a follower cannot propose them
-/// either.
-pub(super) fn check_leader(node: &Node, state: &GroupState) -> ApiResult<()> {
-    if state.role == Role::Leader {
-        return Ok(());
-    }
-    let mut error = ApiError::new(Reason::NotLeader, format!("this node does not lead group {}", state.group));
-    if let Some(leader) = state.leader {
-        error = error.with("leader_node_id", leader);
-        if let Some(address) = node.addresses.get(leader) {
-            error = error.with("leader_address", address);
-        }
-    }
-    Err(error)
-}
 
 /// Refuses requests for another cluster. A coordinator sends them if a new cluster has replaced the one that it knows, and
 /// both use the same ids for groups and collections. A node that lost its data is in no cluster until it has joined again;
@@ -44,8 +28,8 @@ pub(super) fn check_cluster(requested: &str, own: &str) -> ApiResult<()> {
 impl Node {
     /// Refuses images at once if this node does not lead, disk space is low, or too many images are unindexed.
     pub(super) fn check_can_store(&self, shard: &Shard, uid: u64) -> ApiResult<()> {
-        let state = shard.replica.status();
-        check_leader(self, &state)?;
+        // A follower cannot propose either, but would encode the pictures first.
+        let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;
         // Searches compare unindexed images one by one: with too many, they would slow down without limit.
         let (unindexed, limit) = (shard.state.unindexed(uid), self.config.flags.max_unindexed);

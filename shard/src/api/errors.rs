@@ -18,7 +18,6 @@ impl From<StateError> for ApiError {
             StateError::TooManyBackups(_) => Reason::Overloaded,
             StateError::Dropped => Reason::CollectionNotFound,
             StateError::SlotsMoved => Reason::SlotsMoved,
-            StateError::DiskFull(_) => Reason::DiskFull,
             StateError::Store(_)
             | StateError::File { .. }
             | StateError::Transfer(_)

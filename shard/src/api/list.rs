@@ -6,12 +6,10 @@ use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
 
-use super::checks::check_leader;
 use super::search::{ResponseBudget, check_deadline, wait_until_fresh};
 use super::{ApiResult, ShardApi, errors};
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ImageFields, ListOptions};
-use crate::node::blocking;
 
 /// Most images that one command deletes.
 const MAX_DELETES_PER_COMMAND: usize = 1000;
@@ -26,14 +24,11 @@ impl ShardApi {
     ) -> ApiResult<(GetImagesResponse, ResponseBudget)> {
         let (shard, target) = self.shard(request.target)?;
         wait_until_fresh(&shard, &target, request.consistency, request.min_applied_index, deadline).await?;
-        let permit = self.read_permit(request.client, deadline).await?;
-        let node = self.node.clone();
-        let read = move || {
-            let _permit = permit;
+        self.run_read(request.client, deadline, move |node| {
             let are_still_served = shard.state.serves(&request.ids)?;
             let expiry = Expiry::of(&target);
             let parts = ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail };
-            let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&node, request.client));
+            let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(node, request.client));
             for id in &request.ids {
                 check_deadline(deadline)?;
                 let found = shard.state.get(target.collection_uid, id, parts);
@@ -48,8 +43,8 @@ impl ShardApi {
                 return Err(errors::slots_moved());
             }
             Ok((GetImagesResponse { images }, budget))
-        };
-        blocking(read).await
+        })
+        .await
     }
 
     pub(super) async fn list(
@@ -59,10 +54,7 @@ impl ShardApi {
     ) -> ApiResult<(ListGroupResponse, ResponseBudget)> {
         let (shard, target) = self.shard(request.target.clone())?;
         wait_until_fresh(&shard, &target, request.consistency, request.min_applied_index, deadline).await?;
-        let permit = self.read_permit(request.client, deadline).await?;
-        let node = self.node.clone();
-        let read = move || {
-            let _permit = permit;
+        self.run_read(request.client, deadline, move |node| {
             let (uid, slots) = (target.collection_uid, slot_set(&request.slots));
             let filter = shard.state.without_expired(uid, request.filter, Expiry::of(&target).as_ref());
             let options = ListOptions {
@@ -76,27 +68,24 @@ impl ShardApi {
             };
             let page = shard.state.list(uid, &options);
             let page = page.map_err(|e| node.read_error(target.group_id, e))?;
-            let mut budget = ResponseBudget::new(&node, request.client);
+            let mut budget = ResponseBudget::new(node, request.client);
             page.images.iter().try_for_each(|image| budget.take(image))?;
             Ok((page, budget))
-        };
-        blocking(read).await
+        })
+        .await
     }
 
     pub(super) async fn count(&self, request: CountGroupRequest, deadline: Deadline) -> ApiResult<CountGroupResponse> {
         let (shard, target) = self.shard(request.target.clone())?;
         wait_until_fresh(&shard, &target, request.consistency, request.min_applied_index, deadline).await?;
-        let permit = self.read_permit(request.client, deadline).await?;
-        let node = self.node.clone();
-        let read = move || {
-            let _permit = permit;
+        self.run_read(request.client, deadline, move |node| {
             let CountGroupRequest { filter, attributes, slots, .. } = request;
             let uid = target.collection_uid;
             let filter = shard.state.without_expired(uid, filter, Expiry::of(&target).as_ref());
             let counts = shard.state.count(uid, filter.as_ref(), &attributes, Some(&slot_set(&slots)));
             counts.map_err(|e| node.read_error(target.group_id, e))
-        };
-        blocking(read).await
+        })
+        .await
     }
 
     /// Deletes until no image matches or the time is up. The client learns how many images remain, and calls again.
@@ -106,21 +95,19 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<DeleteMatchingResponse> {
         let (shard, target) = self.shard(request.target)?;
-        check_leader(&self.node, &shard.replica.status())?;
+        shard.replica.check_leader()?;
         let filter = request.filter.filter(|f| f.condition.is_some()).ok_or_else(|| errors::missing("filter"))?;
         let min_time_left = deadline.left().saturating_sub(MAX_DELETE_TIME.min(deadline.left() / 2));
         let mut done = DeleteMatchingResponse { applied_index: shard.replica.status().applied, ..Default::default() };
         loop {
             // This is a linearizable read, so that it finds all acknowledged images.
             wait_until_fresh(&shard, &target, 0, 0, deadline).await?;
-            let permit = self.read_permit(request.client, deadline).await?;
-            let (node, state, filter) = (self.node.clone(), shard.state.clone(), filter.clone());
-            let find = move || {
-                let _permit = permit;
+            let (state, filter) = (shard.state.clone(), filter.clone());
+            let found = self.run_read(request.client, deadline, move |node| {
                 let found = state.matching(target.collection_uid, &filter, MAX_DELETES_PER_COMMAND);
                 found.map_err(|e| node.read_error(target.group_id, e))
-            };
-            let found = blocking(find).await?;
+            });
+            let found = found.await?;
             if found.ids.is_empty() || deadline.left() < min_time_left {
                 return Ok(done);
             }

@@ -89,7 +89,7 @@ async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node)
     if !metadata.nodes.iter().any(|n| n.address == node.address && n.node_id != node.node_id) {
         return Ok(());
     }
-    let (reason, text) = match peers::discover(dialer, &node.address).await {
+    let (reason, text) = match peers::discover(dialer, &node.address, DiscoverRequest {}).await {
         Ok(there) if there.node_id == node.node_id => return Ok(()),
         Ok(there) => {
             let (here, address, new) = (there.node_id, &node.address, node.node_id);

@@ -8,7 +8,6 @@ mod group_commit;
 mod list;
 mod metadata;
 mod placement;
-pub(crate) mod raft;
 mod search;
 mod write;
 
@@ -23,6 +22,7 @@ use omma_common::serve::{Security, hold_until_sent, listen};
 use omma_common::shutdown::Shutdown;
 use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
 use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
+use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
 use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
 use omma_proto::internal::v1::*;
 use tokio::net::TcpListener;
@@ -37,7 +37,7 @@ use tower::{BoxError, service_fn};
 
 use self::checks::check_cluster;
 use self::search::ResponseBudget;
-use crate::group::GroupError;
+use crate::group::{GroupError, RaftApi};
 use crate::node::{Node, Shard, blocking};
 
 /// Most calls of one connection that its peer cancelled before this node has read them. With more, h2 closes the connection
@@ -60,22 +60,22 @@ pub(crate) async fn serve(
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(omma_proto::DESCRIPTORS)
         .build_v1()?;
-    let shards = ShardServiceServer::new(ShardApi { node: node.clone() });
-    let metadata = MetadataServiceServer::from_arc(node.clone());
-    let placement = PlacementServiceServer::from_arc(node.clone());
     let check_certificates = !matches!(security, Security::Plain);
     let checked = layer_fn(move |routes: Routes| {
         service_fn(move |request| access::answer(routes.clone(), request, check_certificates))
     });
     let connections = node.config.flags.connections;
+    macro_rules! limited {
+        ($service:expr) => {
+            $service.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES)
+        };
+    }
     let routes = Routes::new(health_service)
         .add_service(reflection)
-        .add_service(shards.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES))
-        .add_service(metadata.max_decoding_message_size(MAX_MESSAGE_BYTES))
-        .add_service(
-            placement.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES),
-        )
-        .add_service(raft::RaftApi::service(node.host.clone()))
+        .add_service(limited!(ShardServiceServer::new(ShardApi { node: node.clone() })))
+        .add_service(limited!(MetadataServiceServer::from_arc(node.clone())))
+        .add_service(limited!(PlacementServiceServer::from_arc(node.clone())))
+        .add_service(limited!(RaftServiceServer::new(RaftApi(node.host.clone()))))
         .prepare();
     // Traces begin at the coordinators, never here.
     let calls = RpcLayer::new(Traces::Continue);

@@ -1,12 +1,11 @@
 //! Searches: the embedding of a query, then the nearest images of one group. Also the permits, limits and freshness checks of
 //! all reads.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{Permits, QuotaGuard};
+use omma_common::fair::QuotaGuard;
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::SlotSet;
@@ -30,7 +29,6 @@ use omma_encoder::{Flow, TextEmbedding};
 
 /// A running search: the queries of a request, and what they have in common.
 struct GroupSearch {
-    node: Arc<Node>,
     state: ImageState,
     target: Target,
     request: SearchGroupRequest,
@@ -89,31 +87,25 @@ impl ShardApi {
         let span = telemetry::child(|| tracing::debug_span!("read barrier", group = target.group_id));
         let (consistency, least) = (request.consistency, request.min_applied_index);
         let applied_index = wait_until_fresh(&shard, &target, consistency, least, deadline).instrument(span).await?;
-        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
-        let permit = self.read_permit(request.client, deadline).instrument(span).await?;
-        let span = telemetry::child(|| tracing::debug_span!("search", group = target.group_id));
-        let (node, state, expiry) = (self.node.clone(), shard.state, Expiry::of(&target));
-        let (count, mut budget) = (queries.len(), ResponseBudget::new(&node, request.client));
-        let mut search = GroupSearch { node, state, target, request, slots, expiry, applied_index, deadline };
-        let work = move || {
-            // Held until the work ends, even if the caller has given up before.
-            let _permit = permit;
-            let _in_span = span.enter();
-            let mut hits = Vec::with_capacity(count);
+        let (client, count, expiry) = (request.client, queries.len(), Expiry::of(&target));
+        let mut search = GroupSearch { state: shard.state, target, request, slots, expiry, applied_index, deadline };
+        let read = move |node: &Node| {
+            let _span = telemetry::child(|| tracing::debug_span!("search", group = search.target.group_id)).entered();
+            let (mut hits, mut budget) = (Vec::with_capacity(count), ResponseBudget::new(node, client));
             for nth in 0..count {
-                let found = search.answer(nth)?;
+                let found = search.answer(node, nth)?;
                 budget.take(&found)?;
                 hits.push(found);
             }
             Ok((SearchGroupResponse { hits, applied_index }, budget))
         };
-        blocking(work).await
+        self.run_read(client, deadline, read).await
     }
 }
 
 impl GroupSearch {
     /// Answers one of the queries. Blocks.
-    fn answer(&mut self, nth: usize) -> ApiResult<GroupHits> {
+    fn answer(&mut self, node: &Node, nth: usize) -> ApiResult<GroupHits> {
         check_deadline(self.deadline)?;
         let (uid, request, begun) = (self.target.collection_uid, &mut self.request, Instant::now());
         let mut embedding = vector::from_bytes(&request.queries[nth]).map_err(|e| ApiError::field("queries", e))?;
@@ -130,7 +122,7 @@ impl GroupSearch {
             None => self.state.search_in(uid, &query),
             Some(by) => self.state.search_per_value(uid, &query, by),
         };
-        let mut hits = found.map_err(|e| self.node.read_error(self.target.group_id, e))?;
+        let mut hits = found.map_err(|e| node.read_error(self.target.group_id, e))?;
         SEARCH_SECONDS.observe_duration(begun.elapsed());
         if let Some(by) = by.filter(|_| !attributes) {
             hits.iter_mut().for_each(|hit| hit.attributes.retain(|name, _| *name == by.attribute));
@@ -139,20 +131,33 @@ impl GroupSearch {
         if filter.is_none() && by.is_none() && self.state.slot_move().0.is_none() {
             let (hits, applied) = (&hits, self.applied_index);
             let answered = || AnsweredQuery { uid, query: embedding, k, hits: hits.clone(), applied };
-            self.node.recall.offer(&self.state, answered);
+            node.recall.offer(&self.state, answered);
         }
         Ok(GroupHits { hits })
     }
 }
 
 impl ShardApi {
-    /// Waits for a permit for one of the concurrent reads.
-    pub(super) async fn read_permit(&self, client: u64, deadline: Deadline) -> ApiResult<Permits> {
-        let permit = deadline.run("waiting for other reads", self.node.reads.acquire(client)).await?;
-        permit.ok_or_else(|| {
+    /// Runs `read` on a thread that may block, once it is `client`'s turn among the concurrent reads.
+    pub(super) async fn run_read<T: Send + 'static>(
+        &self,
+        client: u64,
+        deadline: Deadline,
+        read: impl FnOnce(&Node) -> ApiResult<T> + Send + 'static,
+    ) -> ApiResult<T> {
+        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
+        let permit = deadline.run("waiting for other reads", self.node.reads.acquire(client)).instrument(span).await?;
+        let Some(permit) = permit else {
             REFUSED.with(&["reads"]).inc();
-            ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later")
+            return Err(ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later"));
+        };
+        let (node, parent) = (self.node.clone(), tracing::Span::current());
+        blocking(move || {
+            // Held until the work ends, even if the caller has given up before.
+            let _permit = permit;
+            parent.in_scope(|| read(&node))
         })
+        .await
     }
 }
 

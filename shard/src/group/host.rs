@@ -1,4 +1,4 @@
-//! All replicas of this process, and what they share: the log store, connections, and the folder for received snapshots.
+//! All replicas of this process, and what they share: the log store and the connections.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -30,12 +30,14 @@ use super::timings::RaftTimings;
 use super::types::Raft;
 use super::vote_blackout;
 use crate::disk_space::DiskSpace;
+use crate::runtime::blocking;
 use crate::store::StoreError;
 
 /// Runs all replicas of a process.
 pub struct GroupHost {
     pub(super) node: NodeId,
-    pub(super) spool: PathBuf,
+    /// Received snapshots are files without a name in this folder.
+    pub(super) data_dir: PathBuf,
     /// Limits what other replicas may send.
     pub(super) disk_space: DiskSpace,
     timings: RaftTimings,
@@ -48,7 +50,7 @@ pub struct GroupHost {
 }
 
 impl GroupHost {
-    /// Opens or creates `data_dir/raft`, and empties `data_dir/spool`. Blocks.
+    /// Opens or creates `data_dir/raft`. Blocks.
     pub fn open(
         data_dir: &Path,
         node_id: NodeId,
@@ -57,14 +59,9 @@ impl GroupHost {
         dialer: Dialer,
         disk_space: DiskSpace,
     ) -> Result<Arc<Self>, GroupError> {
-        let spool = data_dir.join("spool");
-        let emptied = if spool.exists() { std::fs::remove_dir_all(&spool) } else { Ok(()) };
-        emptied
-            .and_then(|()| std::fs::create_dir_all(&spool))
-            .map_err(|error| GroupError::new(Reason::Internal, format!("cannot empty {}: {error}", spool.display())))?;
         Ok(Arc::new(Self {
             node: node_id,
-            spool,
+            data_dir: data_dir.to_owned(),
             log: LogDb::open(&data_dir.join("raft"), disk_space.clone())?,
             disk_space,
             timings,
@@ -141,19 +138,9 @@ impl GroupHost {
         if let Some(log) = logs.get(&group) {
             return Ok(log.clone());
         }
-        let log = self.open_log(group, LogStore::open).await?;
-        logs.insert(group, log.clone());
-        Ok(log)
-    }
-
-    async fn open_log(
-        &self,
-        group: GroupId,
-        open: fn(&Arc<LogDb>, GroupId) -> Result<LogStore, GroupError>,
-    ) -> Result<LogStore, GroupError> {
         let db = self.log.clone();
-        let opened = tokio::task::spawn_blocking(move || open(&db, group)).await;
-        opened.map_err(|e| GroupError::fatal(group, e))?
+        let log = blocking(move || LogStore::open(&db, group)).await?;
+        Ok(logs.entry(group).or_insert(log).clone())
     }
 
     /// This node's replica of `group`.
@@ -185,7 +172,7 @@ impl GroupHost {
             return Err(GroupError::unavailable(group, "its replica still runs"));
         }
         let log = match self.log_of(logs, group).await {
-            Err(GroupError::Damaged(_)) => self.open_log(group, LogStore::damaged_log).await?,
+            Err(GroupError::Damaged(_)) => LogStore::damaged_log(&self.log, group)?,
             log => log?,
         };
         let failed =

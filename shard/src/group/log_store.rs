@@ -55,7 +55,7 @@ impl LogStore {
         Ok(Self::new(db, group, LoadedLog::load(db, group)?))
     }
 
-    /// Opens what is left of a damaged log, only to erase it. Blocks.
+    /// Opens what is left of a damaged log, only to erase it.
     pub(super) fn damaged_log(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
         Ok(Self::new(db, group, LoadedLog::load_damaged(db, group)?))
     }

@@ -14,7 +14,7 @@ pub mod error;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub mod host;
-pub mod inbound;
+mod inbound;
 mod lease;
 mod loaded_log;
 mod log_db;
@@ -46,6 +46,7 @@ pub use barrier::Barrier;
 pub use damage::Damage;
 pub use error::GroupError;
 pub use host::GroupHost;
+pub(crate) use inbound::RaftApi;
 pub use peers::AddressBook;
 pub use proposals::Proposed;
 pub use replica::Replica;

@@ -5,7 +5,6 @@
 //! arrived, the leader would have to send another one, and so on under constant writes. When disk space gets scarce, they
 //! are purged anyway, because writes matter more.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,11 +15,11 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
 use super::state_machine::StateMachine;
-use super::state_machine_adapter::blocking;
 use super::timings::RaftTimings;
 use super::types::Raft;
 use crate::disk_space::DiskSpace;
 use crate::log::Reader;
+use crate::runtime::blocking;
 
 /// Factor by which more entries are kept while a follower receives a snapshot.
 const TRANSFER_KEEP_FACTOR: u64 = 100;
@@ -115,10 +114,9 @@ pub(super) async fn purge_log(
         // Looking at the disk and the whole log blocks.
         let assessed = blocking(move || {
             let (keep, bytes) = retention(sending, disk_space.assess(), &timings);
-            Ok::<_, io::Error>((keep, log.index().trim_index(group, bytes)))
+            (keep, log.index().trim_index(group, bytes))
         });
-        // An error means that the runtime is ending.
-        let Ok((keep, trim_index)) = assessed.await else { return };
+        let (keep, trim_index) = assessed.await;
         let (flushed, purged) = {
             let now = metrics.borrow_watched();
             (now.snapshot.index(), now.purged.index())

@@ -21,9 +21,9 @@ use super::log_store::LogStore;
 use super::peers::Peers;
 use super::proposals::Proposals;
 use super::state_machine::StateMachine;
-use super::state_machine_adapter::blocking;
 use super::status::{GroupState, Role, group_state};
 use super::types::{Config, Raft};
+use crate::runtime::blocking;
 
 /// A replica that lacks at most this many entries has caught up: it gets and applies them within moments.
 pub(super) const CAUGHT_UP_LAG: u64 = 1_000;
@@ -104,6 +104,12 @@ impl Replica {
         group_state(self.0.group, &self.0.raft.metrics().borrow_watched())
     }
 
+    /// As [`Replica::status`], but fails unless this replica believes that it leads.
+    pub fn check_leader(&self) -> Result<GroupState, GroupError> {
+        let state = self.status();
+        if state.role == Role::Leader { Ok(state) } else { Err(self.not_leader(state.leader)) }
+    }
+
     /// What openraft reports about this replica.
     pub(super) fn metrics(&self) -> RaftMetrics<Config> {
         self.0.raft.metrics().borrow_watched().clone()
@@ -124,10 +130,7 @@ impl Replica {
 
     /// Hands the leadership to the voter `to`, and waits until another replica leads. Only on the leader.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), GroupError> {
-        let GroupState { role, leader: me, voters, .. } = self.status();
-        if role != Role::Leader {
-            return Err(self.not_leader(me));
-        }
+        let GroupState { leader: me, voters, .. } = self.check_leader()?;
         if me == Some(to) {
             return Ok(());
         }

@@ -41,10 +41,8 @@ pub(super) struct Spool {
 impl Spool {
     /// Creates a file in `folder`. It has no name, so its space is free once it is closed.
     pub(super) fn create(folder: &Path) -> io::Result<Self> {
-        let path = folder.join(format!("{}.snapshot", uuid::Uuid::now_v7()));
-        let file = File::options().read(true).write(true).create_new(true).open(&path)?;
-        std::fs::remove_file(path)?;
-        Ok(Self { file: BufWriter::with_capacity(1 << 20, file), checksum: SnapshotChecksum::default() })
+        let file = BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(folder)?);
+        Ok(Self { file, checksum: SnapshotChecksum::default() })
     }
 
     pub(super) fn add(&mut self, chunk: &[u8]) -> io::Result<()> {

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use crate::disk_space::DiskFull;
 use crate::store::StoreError;
 
 /// One committed log entry.
@@ -70,9 +69,6 @@ pub enum StateError {
         /// Why.
         source: std::io::Error,
     },
-    /// Too little disk space for a file that the node can do without.
-    #[error(transparent)]
-    DiskFull(#[from] DiskFull),
     /// Reading a transferred snapshot failed.
     #[error("cannot read the transferred snapshot: {0}")]
     Transfer(#[from] std::io::Error),

@@ -33,15 +33,6 @@ pub(super) struct StateMachineAdapter {
     pub(super) applied: SnapshotMeta,
 }
 
-/// Runs `work` on a thread that may block.
-pub(super) async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> io::Result<T>
-where
-    T: Send + 'static,
-    E: std::error::Error + Send + Sync + 'static,
-{
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?.map_err(io::Error::other)
-}
-
 fn decode(raft: Bytes) -> io::Result<SnapshotMeta> {
     let applied = proto::RaftApplied::decode(raft).map_err(io::Error::other)?;
     wire::read_applied(&applied).map_err(io::Error::other)
@@ -76,7 +67,8 @@ impl StateMachineAdapter {
                 damage.note(group, Damage { reason: error.to_string(), vote_lost: false });
             }
         };
-        blocking(move || work(&*state).inspect_err(note)).await
+        // A panic becomes an error, too, so that the replica ends.
+        tokio::task::spawn_blocking(move || work(&*state).inspect_err(note)).await?.map_err(io::Error::other)
     }
 
     /// Applies committed entries, and answers those that were proposed here.

@@ -13,7 +13,7 @@ use omma_common::error::{Reason, reason_of};
 use omma_common::ids::NodeId;
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as internal, DiscoverResponse, FormCluster, Group, JoinRequest};
+use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
 
 use super::{Node, peers, placement};
 use crate::group::Role;
@@ -37,7 +37,8 @@ pub(super) async fn find_cluster(node: &Node) {
 /// One attempt. The error says what the node waits for.
 async fn attempt(node: &Node) -> Result<(), String> {
     let listed = &node.config.peers;
-    let answers = join_all(listed.iter().map(|address| peers::discover(&node.dialer, address))).await;
+    let answers =
+        join_all(listed.iter().map(|address| peers::discover(&node.dialer, address, DiscoverRequest {}))).await;
     // By node id, so that a node that is listed twice counts once.
     let mut found = BTreeMap::from([(node.node_id, node.discovery().await)]);
     let mut unreachable = Vec::new();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{Metadata, RemoveCollection, Target};
+use omma_proto::internal::v1::{DropCollectionRequest, Metadata, RemoveCollection, Target};
 use tonic::Status;
 
 use super::{Node, peers, placement};
@@ -42,11 +42,11 @@ pub(super) async fn finish_deletions(node: &Node) {
 
 async fn finish(node: &Node, metadata: &Metadata, uid: u64) -> Result<(), String> {
     for group in &metadata.groups {
-        let target = target(metadata, group.group_id, uid);
+        let request = DropCollectionRequest { target: Some(target(metadata, group.group_id, uid)) };
         let mut dropped = Err(Status::not_found("it has no replicas"));
         // Asks each replica, because only the leader accepts the command.
         for peer in metadata.nodes.iter().filter(|n| group.replicas.contains(&n.node_id)) {
-            dropped = peers::drop_collection(&node.dialer, &peer.address, target.clone()).await;
+            dropped = peers::drop_collection(&node.dialer, &peer.address, request.clone()).await;
             if dropped.is_ok() {
                 break;
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::DigestMark;
+use omma_proto::internal::v1::{DigestMark, GetDigestsRequest};
 
 use super::{Node, peers};
 use crate::group::{Replica, Role};
@@ -51,11 +51,11 @@ async fn compare_group(node: &Node, replica: &Replica) {
     let (group, state) = (replica.group(), replica.status());
     let members: Vec<NodeId> = state.voters.iter().chain(&state.learners).copied().collect();
     node.comparisons.lock().retain(|(of, peer), _| *of != group || members.contains(peer));
-    let mut all = Vec::new();
+    let (request, mut all) = (GetDigestsRequest { group_id: group }, Vec::new());
     for peer in members.iter().copied().filter(|peer| *peer != node.node_id) {
         let Some(address) = node.addresses.get(peer) else { continue };
         // A node that does not answer does not count as different. Other checks report it.
-        let Ok(response) = peers::digest_history(&node.dialer, &address, group).await else { continue };
+        let Ok(response) = peers::get_digests(&node.dialer, &address, request).await else { continue };
         node.disk_nearly_full.lock().insert(peer, response.disk_nearly_full);
         all.push((peer, response.marks));
     }

@@ -4,13 +4,14 @@
 use std::time::{Duration, SystemTime};
 
 use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, ImageRefusal, Metadata};
+use omma_proto::internal::v1::{DeleteRecords, Metadata};
 use prost_types::Timestamp;
 
 use super::{Node, Shard, blocking};
 use crate::group::Role;
-use crate::images::{Expiry, command};
+use crate::images::Expiry;
 
 const TICK: Duration = Duration::from_secs(2);
 /// Images are deleted this long after they expire, in case this node's clock is ahead. Reads ignore expired images.
@@ -48,7 +49,7 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 }
 
 /// Returns the number of deleted images.
-async fn delete_in_group(shard: &Shard, uid: u64, expiry: &Expiry) -> Result<u64, String> {
+async fn delete_in_group(shard: &Shard, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
     let mut deleted = 0;
     for _ in 0..MAX_COMMANDS {
         if shard.replica.status().role != Role::Leader {
@@ -59,18 +60,12 @@ async fn delete_in_group(shard: &Shard, uid: u64, expiry: &Expiry) -> Result<u64
             true => state.matching(uid, &expiry.filter(), MAX_DELETES_PER_COMMAND),
             false => Ok(DeleteRecords::default()),
         };
-        let found = blocking(find).await.map_err(|e| e.to_string())?;
+        let found = blocking(find).await?;
         if found.ids.is_empty() {
             break;
         }
         // An image that was replaced in the meantime has another key and is not deleted.
-        let command = command::encode("", uid, Command::Delete(found));
-        let proposed =
-            shard.replica.propose(command, Deadline::after(PROPOSAL_TIMEOUT)).await.map_err(|e| e.to_string())?;
-        let outcome = command::decode_outcome(&proposed.outcome);
-        if outcome.refusal() != ImageRefusal::Unspecified {
-            return Err(format!("refused: {:?}", outcome.refusal()));
-        }
+        let (outcome, _) = shard.propose("", uid, Command::Delete(found), Deadline::after(PROPOSAL_TIMEOUT)).await?;
         deleted += u64::from(outcome.deleted_count);
     }
     Ok(deleted)

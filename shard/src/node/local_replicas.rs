@@ -21,7 +21,7 @@ use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
 use crate::metadata::is_placed_on;
-use crate::store::{Batch, Store, Table};
+use crate::store::{Store, Table};
 
 const TABLE: &str = "held";
 /// Time limit for running searches of a copy that is to be removed. After that, the removal is tried again later.
@@ -72,12 +72,10 @@ impl LocalReplicas {
         if self.copies.lock().get(&group).copied() == copy {
             return Ok(());
         }
-        let (mut batch, key) = (Batch::default(), group.to_be_bytes());
         match copy {
-            Some(copy) => batch.insert(key, seal(&[copy as u8])),
-            None => batch.remove(key),
+            Some(copy) => self.table.insert(group.to_be_bytes(), seal(&[copy as u8]))?,
+            None => self.table.remove(group.to_be_bytes())?,
         }
-        self.table.apply(batch)?;
         self.store.flush()?;
         let mut copies = self.copies.lock();
         match copy {

@@ -44,6 +44,7 @@ use crate::group::state_machine::StateError;
 use crate::group::{AddressBook, GroupError, GroupHost, Replica};
 use crate::images::ImageState;
 use crate::metadata::MetadataStateMachine;
+pub(crate) use crate::runtime::blocking;
 use crate::store::{Store, StoreError};
 use omma_encoder::Encoder;
 
@@ -237,15 +238,5 @@ impl Node {
         if let Err(error) = closed.await {
             tracing::error!(%error, "the last flush failed; the log holds what it would have written");
         }
-    }
-}
-
-/// Runs `work` on a thread that may block. Panics if `work` panics.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(value) => value,
-        // Blocking work is cancelled only when the runtime shuts down, which also ends this task.
-        Err(error) if error.is_cancelled() => std::future::pending().await,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_proto::internal::v1::{Metadata, Node as Peer, ObserveNodeResponse, ObservedReplica};
+use omma_common::tls::Dialer;
+use omma_proto::internal::v1::{Metadata, Node as Peer, ObserveNodeRequest, ObserveNodeResponse, ObservedReplica};
 use omma_proto::v1::NodeState;
 use tokio::time::{Instant, timeout};
 
@@ -55,8 +56,7 @@ impl Node {
             if n.node_id == self.node_id {
                 return Some((n.node_id, self.observe().await));
             }
-            let report = timeout(limit, peers::observe(&self.dialer, &n.address)).await.ok()?.ok()?;
-            (report.node_id == n.node_id).then_some((n.node_id, report))
+            Some((n.node_id, timeout(limit, report_of(&self.dialer, n)).await.ok()??))
         });
         join_all(reports).await.into_iter().flatten().collect()
     }
@@ -74,6 +74,12 @@ impl Node {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
+}
+
+/// The report of `peer`, if it answers with the expected id.
+pub(super) async fn report_of(dialer: &Dialer, peer: &Peer) -> Option<ObserveNodeResponse> {
+    let report = peers::observe_node(dialer, &peer.address, ObserveNodeRequest {}).await;
+    report.ok().filter(|report| report.node_id == peer.node_id)
 }
 
 /// The nodes with a replica of `group`.

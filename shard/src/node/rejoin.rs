@@ -18,7 +18,7 @@ use crate::config::ShardConfig;
 const NOTE: &str = "damaged.json";
 /// What a data folder contains, besides the lock and the note.
 // The id is moved last: if the process dies before that, the next start still knows whose data these are.
-const DATA: [&str; 4] = ["raft", "state", "spool", "node.json"];
+const DATA: [&str; 3] = ["raft", "state", "node.json"];
 /// Time limit for other nodes to start, and for their groups to elect leaders.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

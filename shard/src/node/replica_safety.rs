@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::tls::Dialer;
-use omma_proto::internal::v1::{Metadata, Node};
+use omma_proto::internal::v1::{GetMetadataRequest, Metadata, Node};
 use omma_proto::v1::NodeState;
 
+use super::observe::report_of;
 use super::peers;
 use crate::metadata::is_placed_on;
 
@@ -15,26 +16,27 @@ use crate::metadata::is_placed_on;
 /// copy of such a group can be lost.
 pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], me: NodeId) -> BTreeSet<GroupId> {
     let others = nodes.iter().filter(|n| n.node_id != me && n.state() != NodeState::Replaced);
-    let asked = others.map(|n| async move {
-        let report = peers::observe(dialer, &n.address).await.ok().filter(|report| report.node_id == n.node_id)?;
-        Some(report.replicas.into_iter().filter(|r| r.leads).map(|r| r.group_id).collect::<Vec<_>>())
-    });
-    join_all(asked).await.into_iter().flatten().flatten().collect()
+    let reports = join_all(others.map(|peer| report_of(dialer, peer))).await.into_iter().flatten();
+    reports.flat_map(|report| report.replicas).filter(|r| r.leads).map(|r| r.group_id).collect()
 }
 
 /// Fails if the cluster may lose data when this node starts without its own. `addresses` are those of other nodes.
 pub(super) async fn check_data_elsewhere(dialer: &Dialer, addresses: &[String], me: NodeId) -> Result<(), String> {
+    let metadata_at = async |address, linearizable| {
+        let answer = peers::get_metadata(dialer, address, GetMetadataRequest { linearizable, ..Default::default() });
+        answer.await?.metadata.ok_or_else(|| tonic::Status::unavailable("it has no metadata"))
+    };
     let mut last_error = "it has no peers (--peers)".to_owned();
     let mut known = addresses.to_vec();
     for address in addresses {
-        if let Ok(metadata) = peers::metadata(dialer, address, false).await {
+        if let Ok(metadata) = metadata_at(address, false).await {
             known.extend(metadata.nodes.into_iter().filter(|n| n.node_id != me).map(|n| n.address));
             break;
         }
     }
     for address in &known {
         // Only the metadata leader answers a linearizable request, and it knows where every group is.
-        match peers::metadata(dialer, address, true).await {
+        match metadata_at(address, true).await {
             Ok(metadata) => {
                 return check_all_led(&metadata, me, &groups_led_elsewhere(dialer, &metadata.nodes, me).await);
             }

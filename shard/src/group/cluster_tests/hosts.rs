@@ -8,6 +8,7 @@ use bytes::Bytes;
 use omma_common::error::{Reason, reason_of};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1 as proto;
+use omma_proto::internal::v1::raft_service_server::RaftService;
 use tokio::task::JoinSet;
 
 use super::{Cluster, GROUP, soon};
@@ -22,7 +23,10 @@ async fn unknown_groups_and_malformed_messages_are_refused() {
     let request = proto::VoteRequest { group_id: 99, ..Default::default() };
     assert_eq!(reason_of(&host.handle_vote(request).await.unwrap_err()), Some(Reason::UnknownGroup));
     let request = proto::AppendRequest { group_id: GROUP, to: 1, ..Default::default() };
-    assert_eq!(host.handle_append(request.clone()).await.unwrap_err().code(), tonic::Code::InvalidArgument);
+    assert_eq!(
+        RaftApi(host.clone()).append(tonic::Request::new(request.clone())).await.unwrap_err().code(),
+        tonic::Code::InvalidArgument
+    );
     let header = proto::SnapshotHeader {
         group_id: GROUP,
         vote: Some(proto::RaftVote { term: 1, node_id: 2, committed: true }),

@@ -48,7 +48,6 @@ async fn a_lagging_and_a_new_replica_catch_up_by_snapshot() {
     cluster.propose("last").await;
     assert_eq!(cluster.converged().await.len(), 402);
     assert!(cluster.nodes[&4].state.installs.load(Ordering::Relaxed) > 0, "it caught up without a snapshot");
-    assert_eq!(std::fs::read_dir(cluster.storage[&4].folder.join("spool")).unwrap().count(), 0);
     cluster.end().await;
 }
 

@@ -14,15 +14,16 @@ use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use omma_common::ids::{GroupId, NodeId};
+use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_proto::internal::v1::change_members_request::Change;
-use omma_proto::internal::v1::{NodeSet, RaftNode};
+use omma_proto::internal::v1::raft_service_server::{RaftService, RaftServiceServer};
+use omma_proto::internal::v1::{NodeSet, RaftNode, VoteRequest, VoteResponse};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::state_machine::StateMachine;
 use super::test_state::{Disk, MemoryState};
 use super::*;
-use crate::api::raft::RaftApi;
 use crate::disk_space::DiskSpace;
 
 const GROUP: GroupId = 1;
@@ -95,7 +96,7 @@ impl Cluster {
         let state = MemoryState::on(&storage.disk);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         self.addresses.set(id, listener.local_addr().unwrap().to_string());
-        let service = RaftApi::service(host.clone());
+        let service = RaftServiceServer::new(RaftApi(host.clone())).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let server = tokio::spawn(async move {
             let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
             tonic::transport::Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
@@ -185,5 +186,11 @@ impl Cluster {
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
             self.kill(id).await;
         }
+    }
+}
+
+impl GroupHost {
+    async fn handle_vote(self: &Arc<Self>, request: VoteRequest) -> Result<VoteResponse, tonic::Status> {
+        RaftApi(self.clone()).vote(tonic::Request::new(request)).await.map(tonic::Response::into_inner)
     }
 }
