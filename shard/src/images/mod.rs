@@ -1,11 +1,9 @@
 //! The image state machine: the images that one replica of a shard group holds, and how commands change them.
 //!
-//! A write passes through these files: [`state`] takes committed commands, and [`changes`] decides what each one
-//! changes. The store writes the changes in one batch, and then the collection's index is updated. [`maintenance`]
+//! [`state_machine`] applies committed commands to the store, in one batch, and to the indexes. [`maintenance`]
 //! moves unindexed images into the HNSW graph and writes checkpoints. [`snapshot`] sends and installs whole states.
 
 mod backup_snapshot;
-mod changes;
 mod checkpoint;
 mod collection;
 pub(crate) mod colours;
@@ -38,6 +36,7 @@ mod slot_moves;
 pub mod slots;
 mod snapshot;
 mod state;
+mod state_machine;
 
 pub use collection::ImagesConfig;
 pub use create_time::now_micros;

@@ -1,4 +1,4 @@
-//! The changes of commands that move slots between groups. [`super::changes`] has those of all others.
+//! The changes of commands that move slots between groups. [`super::state_machine`] has those of all others.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use omma_proto::internal::v1::{
     ImageOutcome, ImageRefusal, ImportRecords, PurgeRecords, SlotState, StepSlots, StoredOutcome,
 };
 
-use super::changes::{PendingChanges, is_malformed};
 use super::command::refused;
 use super::keys::{self, RecordKey};
 use super::slots::Slots;
+use super::state_machine::{PendingChanges, is_malformed};
 use crate::format::{seal, seal_message};
 use crate::group::state_machine::StateError;
 
@@ -31,8 +31,7 @@ impl PendingChanges<'_> {
         }
     }
 
-    /// Records the removal of an image whose slot is moving away. This does not depend on whether the image exists:
-    /// after a snapshot it may be gone when its removal is applied.
+    /// Records the removal of an image whose slot is moving away.
     pub(super) fn note_removal(&mut self, uid: u64, key: RecordKey, id: &str) {
         if self.slots.state(slot_of(id)) == SlotState::Leaving
             && let Some(current_move) = &self.slots.current_move

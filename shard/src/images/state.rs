@@ -1,4 +1,4 @@
-//! The image state of one replica: applies committed commands and returns their outcomes.
+//! The image state of one replica: opens it, replaces it by a snapshot, and reports its counters.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -8,19 +8,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::ids::GroupId;
-use omma_common::vector;
-use omma_proto::internal::v1::{DigestMark, StoredCollection, StoredSlotMove};
+use omma_proto::internal::v1::{StoredCollection, StoredSlotMove};
 use parking_lot::{Mutex, RwLock};
 
 use super::backup_snapshot::BackupSnapshots;
-use super::changes::{ChangedRecords, PendingChanges};
-use super::collection::{Collection, ImagesConfig};
+use super::collection::ImagesConfig;
 use super::contents::{Contents, current_generation, remove_generation, remove_other_generations, switch_generation};
 use super::maintenance::Maintenance;
-use super::records::payload;
-use super::{create_time, digest, digest_history, keys, snapshot};
-use crate::format::{damaged, seal, seal_message};
-use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
+use super::{digest, keys, snapshot};
+use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::store::Store;
 
 /// The images of one replica. Clones share them.
@@ -151,104 +147,14 @@ impl Inner {
     pub(super) fn contents(&self) -> Arc<Contents> {
         self.contents.read().clone()
     }
-}
 
-/// Inserts new records into the indexes, and creates the indexes of new collections.
-pub(super) fn insert_into_indexes(
-    contents: &Contents,
-    collections: &HashMap<u64, StoredCollection>,
-    records: &ChangedRecords,
-) -> Result<(), StateError> {
-    for ((uid, key), changed) in records {
-        let stored = collections.get(uid).filter(|stored| !stored.dropped);
-        let (Some((record, embedding)), Some(stored)) = (changed, stored) else { continue };
-        let collection = match contents.collections.live(*uid) {
-            Some(live) => live,
-            None => {
-                let new = Arc::new(Collection::new(*uid, contents.config.index(stored))?);
-                // Its counts and digest follow once the records are stored: if that fails, the replica must not seem to
-                // have diverged.
-                let StoredCollection { uid, dimension, quantization, .. } = *stored;
-                let empty = StoredCollection { uid, dimension, quantization, ..StoredCollection::default() };
-                contents.collections.insert(empty, new.clone());
-                new
-            }
-        };
-        let embedding = vector::from_bytes(embedding).map_err(|e| damaged("command", e.to_string()))?;
-        let inserted = create_time::inserted(record, *key);
-        collection.attributes.write().insert_image(*key, &record.id, inserted, &record.attributes);
-        collection.index.insert(*key, embedding);
-    }
-    Ok(())
-}
-
-impl StateMachine for ImageState {
-    fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
-        payload(&self.contents().table, keys::RAFT, "Raft's state")
-    }
-
-    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
-        let contents = self.contents();
-        let Some(last) = entries.last().map(|e| e.index) else { return Ok(Vec::new()) };
-        let _apply_lock = contents.apply_lock.lock();
-        let mut changes = PendingChanges::new(&contents);
-        let (mut outcomes, mut digests) = (Vec::with_capacity(entries.len()), Vec::new());
-        for entry in &entries {
-            outcomes.push(match &entry.command {
-                Some(command) => changes.add_command(entry.index, command)?,
-                None => Bytes::new(),
-            });
-            if digest_history::is_digest_index(entry.index) {
-                let digest = digest::to_bytes(contents.collections.digest(&changes.collections));
-                digests.push(DigestMark { applied_index: entry.index, digest });
-            }
-        }
-        let PendingChanges { mut batch, records, collections, slots, forgotten, removed_bytes, .. } = changes;
-        for (uid, collection) in &collections {
-            batch.insert(keys::collection(*uid), seal_message(collection));
-        }
-        batch.insert(keys::RAFT, seal(&raft));
-        batch.insert(keys::APPLIED, seal(&last.to_be_bytes()));
-        let removed: Vec<_> = records.iter().filter(|(_, changed)| changed.is_none()).map(|(at, _)| *at).collect();
-
-        // Reads that run meanwhile notice that slots change, or that records are removed.
-        let _slots_change = (!Arc::ptr_eq(&slots, &contents.slots())).then(|| contents.slots_version.change());
-        let _removal = (!removed.is_empty()).then(|| contents.removals.change());
-        // New records enter the index before the table; old ones leave it afterwards. A search that finds neither the
-        // old nor the new record of an image knows that it raced with this change, and tries again.
-        insert_into_indexes(&contents, &collections, &records)?;
-        contents.apply_removing(batch, removed_bytes)?;
-        contents.applied.store(last, Ordering::Release);
-        for (uid, key) in &removed {
-            if let Some(collection) = contents.collections.live(*uid) {
-                // Attributes first: a filtered search that misses a removed record then notices the removal.
-                collection.attributes.write().remove(*key);
-                collection.index.remove(*key);
-            }
-        }
-        contents.collections.update(collections.into_values());
-        *contents.slots.write() = slots;
-        contents.forgotten.store(forgotten, Ordering::Relaxed);
-        contents.digest_history.lock().add(digests);
-        Ok(outcomes)
-    }
-
-    fn flush(&self) -> Result<(), StateError> {
-        Ok(self.inner.store.flush()?)
-    }
-
-    fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
-        let contents = self.contents();
-        let raft = self.raft_state()?.unwrap_or_default();
-        Ok((raft, snapshot::read(&contents)))
-    }
-
-    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
-        let Inner { group, store, contents, received, .. } = &*self.inner;
+    /// Writes a snapshot as the next generation, and switches to it. Reads use the old one until then.
+    pub(super) fn install(&self, raft: &Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+        let Self { group, store, contents, received, .. } = self;
         let (config, generation) = (self.contents().config.clone(), self.contents().generation + 1);
         remove_generation(store, *group, generation)?;
         received.store(0, Ordering::Relaxed);
-        let written = snapshot::write(store, *group, generation, &raft, chunks, received);
+        let written = snapshot::write(store, *group, generation, raft, chunks, received);
         received.store(0, Ordering::Relaxed);
         written?;
         switch_generation(store, *group, generation)?;

@@ -2,7 +2,6 @@ use omma_proto::internal::v1::{DeleteRecords, DropRecords};
 
 use super::*;
 use crate::images::ImagesConfig;
-use crate::images::state::insert_into_indexes;
 use crate::store::Store;
 
 /// An empty state: everything is in the pending changes.

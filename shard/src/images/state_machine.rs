@@ -1,4 +1,5 @@
-//! Decides what committed commands change. It depends on nothing but the state and the commands.
+//! Applies committed commands: [`PendingChanges`] decides what they change, from nothing but the state and the commands. Then
+//! the store and the indexes get these changes.
 //!
 //! A record's key is derived from the log index: all replicas write the same keys, and newer records have greater ones.
 
@@ -11,25 +12,93 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use omma_common::slot::slot_of;
+use omma_common::vector;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords, StoredCollection, StoredOutcome, StoredRecord,
+    DigestMark, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords, StoredCollection, StoredOutcome,
+    StoredRecord,
 };
 use omma_proto::v1::PutEffect;
 use prost::Message;
 
+use super::collection::Collection;
 use super::command::{fingerprint, parts, refused, slot_of_part};
 use super::contents::Contents;
 use super::keys::{self, RECORDS_PER_COMMAND, RecordKey};
-use super::records::{count_record, write_record};
+use super::records::{count_record, payload, write_record};
 use super::slots::Slots;
-use super::{digest, outcomes, retry};
-use crate::format::seal;
-use crate::group::state_machine::StateError;
+use super::state::ImageState;
+use super::{create_time, digest, digest_history, outcomes, retry, snapshot};
+use crate::format::{damaged, seal, seal_message};
+use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use crate::store::Batch;
 
+impl StateMachine for ImageState {
+    fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
+        payload(&self.contents().table, keys::RAFT, "Raft's state")
+    }
+
+    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
+        let contents = self.contents();
+        let Some(last) = entries.last().map(|e| e.index) else { return Ok(Vec::new()) };
+        let _apply_lock = contents.apply_lock.lock();
+        let mut changes = PendingChanges::new(&contents);
+        let (mut outcomes, mut digests) = (Vec::with_capacity(entries.len()), Vec::new());
+        for entry in &entries {
+            outcomes.push(match &entry.command {
+                Some(command) => changes.add_command(entry.index, command)?,
+                None => Bytes::new(),
+            });
+            if digest_history::is_digest_index(entry.index) {
+                let digest = digest::to_bytes(contents.collections.digest(&changes.collections));
+                digests.push(DigestMark { applied_index: entry.index, digest });
+            }
+        }
+        let PendingChanges { mut batch, records, collections, slots, forgotten, removed_bytes, .. } = changes;
+        for (uid, collection) in &collections {
+            batch.insert(keys::collection(*uid), seal_message(collection));
+        }
+        batch.insert(keys::RAFT, seal(&raft));
+        batch.insert(keys::APPLIED, seal(&last.to_be_bytes()));
+        let removed: Vec<_> = records.iter().filter(|(_, changed)| changed.is_none()).map(|(at, _)| *at).collect();
+
+        // Reads that run meanwhile notice that slots change, or that records are removed.
+        let _slots_change = (!Arc::ptr_eq(&slots, &contents.slots())).then(|| contents.slots_version.change());
+        let _removal = (!removed.is_empty()).then(|| contents.removals.change());
+        // New records enter the index before the table; old ones leave it afterwards. A search that finds neither the
+        // old nor the new record of an image knows that it raced with this change, and tries again.
+        insert_into_indexes(&contents, &collections, &records)?;
+        contents.apply_removing(batch, removed_bytes)?;
+        contents.applied.store(last, Ordering::Release);
+        for (uid, key) in &removed {
+            if let Some(collection) = contents.collections.live(*uid) {
+                // Attributes first: a filtered search that misses a removed record then notices the removal.
+                collection.attributes.write().remove(*key);
+                collection.index.remove(*key);
+            }
+        }
+        contents.collections.update(collections.into_values());
+        *contents.slots.write() = slots;
+        contents.forgotten.store(forgotten, Ordering::Relaxed);
+        contents.digest_history.lock().add(digests);
+        Ok(outcomes)
+    }
+
+    fn flush(&self) -> Result<(), StateError> {
+        Ok(self.inner.store.flush()?)
+    }
+
+    fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
+        Ok((self.raft_state()?.unwrap_or_default(), snapshot::read(&self.contents())))
+    }
+
+    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+        self.inner.install(&raft, chunks)
+    }
+}
+
 /// Records with their embeddings, by collection and key; `None`: the record is removed.
-pub(super) type ChangedRecords = BTreeMap<(u64, RecordKey), Option<(StoredRecord, Bytes)>>;
+type ChangedRecords = BTreeMap<(u64, RecordKey), Option<(StoredRecord, Bytes)>>;
 
 /// The changes of committed commands that are not in the store yet: one batch for several log entries.
 pub(super) struct PendingChanges<'a> {
@@ -38,22 +107,22 @@ pub(super) struct PendingChanges<'a> {
     /// The outcomes after the batch, of the requests that it gives one.
     outcomes: HashMap<(u64, String), Vec<StoredOutcome>>,
     /// After the batch, outcomes are forgotten up to this log index.
-    pub(super) forgotten: u64,
+    forgotten: u64,
     /// Approximate size of what the batch removes.
-    pub(super) removed_bytes: u64,
+    removed_bytes: u64,
     /// The records of image ids that the batch changes.
     ids: HashMap<(u64, String), Option<RecordKey>>,
     /// The records that the batch writes and removes.
-    pub(super) records: ChangedRecords,
+    records: ChangedRecords,
     /// Collections after the batch.
-    pub(super) collections: HashMap<u64, StoredCollection>,
+    collections: HashMap<u64, StoredCollection>,
     pub(super) batch: Batch,
     /// The slots after the batch.
     pub(super) slots: Arc<Slots>,
 }
 
 impl<'a> PendingChanges<'a> {
-    pub(super) fn new(contents: &'a Contents) -> Self {
+    fn new(contents: &'a Contents) -> Self {
         Self {
             contents,
             outcomes: HashMap::new(),
@@ -68,7 +137,7 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// Adds what one command changes; returns its encoded outcome.
-    pub(super) fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
+    fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
         let Ok(ImageCommand { collection_uid: uid, request_id, command: Some(operation) }) =
             ImageCommand::decode(bytes.clone())
         else {
@@ -183,6 +252,35 @@ impl<'a> PendingChanges<'a> {
         outcomes::add(&mut self.batch, &mut known, outcome);
         self.outcomes.insert(request, known);
     }
+}
+
+/// Inserts new records into the indexes, and creates the indexes of new collections.
+fn insert_into_indexes(
+    contents: &Contents,
+    collections: &HashMap<u64, StoredCollection>,
+    records: &ChangedRecords,
+) -> Result<(), StateError> {
+    for ((uid, key), changed) in records {
+        let stored = collections.get(uid).filter(|stored| !stored.dropped);
+        let (Some((record, embedding)), Some(stored)) = (changed, stored) else { continue };
+        let collection = match contents.collections.live(*uid) {
+            Some(live) => live,
+            None => {
+                let new = Arc::new(Collection::new(*uid, contents.config.index(stored))?);
+                // Its counts and digest follow once the records are stored: if that fails, the replica must not seem to
+                // have diverged.
+                let StoredCollection { uid, dimension, quantization, .. } = *stored;
+                let empty = StoredCollection { uid, dimension, quantization, ..StoredCollection::default() };
+                contents.collections.insert(empty, new.clone());
+                new
+            }
+        };
+        let embedding = vector::from_bytes(embedding).map_err(|e| damaged("command", e.to_string()))?;
+        let inserted = create_time::inserted(record, *key);
+        collection.attributes.write().insert_image(*key, &record.id, inserted, &record.attributes);
+        collection.index.insert(*key, embedding);
+    }
+    Ok(())
 }
 
 /// Whether there are too many records, or an embedding does not have `dimension` numbers.
