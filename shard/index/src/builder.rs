@@ -105,7 +105,13 @@ impl Builder {
 
     /// Copies the changed links: those of the new rows and of their neighbours.
     fn publish(&mut self, view: &View, rows: &[usize], graph: &Graph) -> Vec<(usize, usize)> {
-        let links = |row: usize, level| self.index.neighbors(row as u64, level).map(|row| row as u32);
+        let links = |row: usize, level| {
+            // All at once, so that the waits for memory overlap.
+            let mut neighbours = self.index.neighbors(row as u64, level);
+            let mut rows = vec![0; neighbours.total()];
+            neighbours.drain_into(&mut rows);
+            rows.into_iter().map(|row| row as u32)
+        };
         let levels: Vec<(usize, usize)> = rows.iter().map(|row| (*row, self.index.level_of_key(*row as u64))).collect();
         let mut changed: HashSet<(usize, usize)> = HashSet::new();
         for (row, highest) in &levels {

@@ -38,6 +38,10 @@ pub(super) fn dot(a: &[i8], b: &[i8]) -> i32 {
     let (a, b) = (&a[..n], &b[..n]);
     #[cfg(target_arch = "x86_64")]
     {
+        if is_x86_feature_detected!("avx512vnni") {
+            // SAFETY: the processor has AVX-512 VNNI, which is all that the function asks for.
+            return unsafe { x86::narrow_vnni(a, b) };
+        }
         if is_x86_feature_detected!("avx512bw") {
             // SAFETY: the processor has AVX-512 BW, which is all that the function asks for.
             return unsafe { x86::narrow_avx512(a, b) };
@@ -129,6 +133,19 @@ mod x86 {
         add_up(sum) + super::wide(query, row)
     }
 
+    /// The instruction multiplies unsigned by signed bytes, so this computes (a + 128) · b − 128 · b.
+    #[target_feature(enable = "avx512f,avx512vnni")]
+    pub(super) fn narrow_vnni(a: &[i8], b: &[i8]) -> i32 {
+        let (mut sum, mut excess, offset) = (_mm512_setzero_si512(), _mm512_setzero_si512(), _mm512_set1_epi8(i8::MIN));
+        blocks!(a, b, 64, |x, y| {
+            // SAFETY: both blocks have 64 numbers; loadu needs no alignment.
+            let (x, y) = unsafe { (_mm512_loadu_si512(x.cast()), _mm512_loadu_si512(y.cast())) };
+            sum = _mm512_dpbusd_epi32(sum, _mm512_xor_si512(x, offset), y);
+            excess = _mm512_dpbusd_epi32(excess, offset, y);
+        });
+        _mm512_reduce_add_epi32(_mm512_sub_epi32(sum, excess)) + super::narrow(a, b)
+    }
+
     #[target_feature(enable = "avx512f,avx512bw")]
     pub(super) fn narrow_avx512(a: &[i8], b: &[i8]) -> i32 {
         let mut sum = _mm512_setzero_si512();
@@ -178,6 +195,10 @@ mod tests {
             if is_x86_feature_detected!("avx512bw") {
                 // SAFETY: the processor has AVX-512 BW.
                 all.push(("avx512", unsafe { x86::wide_avx512(query, b) }, unsafe { x86::narrow_avx512(a, b) }));
+            }
+            if is_x86_feature_detected!("avx512vnni") {
+                // SAFETY: the processor has AVX-512 VNNI.
+                all.push(("vnni", wide(query, b), unsafe { x86::narrow_vnni(a, b) }));
             }
         }
         all

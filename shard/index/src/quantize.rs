@@ -32,12 +32,17 @@ pub(super) fn encode(embedding: &[f32], high: &mut [i8], low: &mut [i8]) -> Scal
     }
     let factor = LARGEST / largest;
     for ((x, high), low) in embedding.iter().zip(&mut *high).zip(low) {
-        let whole = (x * factor).round().clamp(-LARGEST, LARGEST) as i32;
+        let whole = nearest((x * factor).clamp(-LARGEST, LARGEST));
         let rounded = (whole + 128) >> 8;
         (*high, *low) = (rounded as i8, (whole - (rounded << 8)) as i8);
     }
     let squares: f32 = high.iter().map(|x| f32::from(*x) * f32::from(*x)).sum();
     Scales { whole: largest / LARGEST, high: (dot(embedding, embedding) / squares).sqrt() }
+}
+
+/// Rounds to the nearest integer. `f32::round` would call the C library for each number.
+fn nearest(x: f32) -> i32 {
+    (x + 0.5f32.copysign(x)) as i32
 }
 
 /// Puts the two bytes of a number together.
@@ -61,7 +66,7 @@ impl Query {
         let length = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
         let longest = LONGEST / (embedding.len() as f32).sqrt();
         let factor = (f32::from(i16::MAX) / largest).min(longest / length.max(f32::MIN_POSITIVE));
-        let numbers = embedding.iter().map(|x| (x * factor).round() as i16).collect();
+        let numbers = embedding.iter().map(|x| nearest(x * factor).clamp(-32_767, 32_767) as i16).collect();
         Self { numbers, scale: factor.recip(), length }
     }
 
@@ -109,6 +114,7 @@ impl Query {
 }
 
 /// Inner product of two rows: of their high bytes, or of all bytes if embeddings are short.
+#[inline]
 pub(super) fn dot_of_rows(a: &Row<'_>, b: &Row<'_>) -> f32 {
     let (Some(a_low), Some(b_low), true) = (a.low, b.low, is_short(a.high.len())) else {
         return int8::dot(a.high, b.high) as f32 * (a.scales.high * b.scales.high);

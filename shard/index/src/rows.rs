@@ -62,6 +62,8 @@ impl Layout {
             // SAFETY: by the caller's promise these bytes were written, and do not change.
             unsafe { std::slice::from_raw_parts(first, self.stride()) }
         };
+        // Otherwise the wait for the scales at the row's end would come before that for its numbers.
+        prefetch(bytes(address));
         let low = self.low.then(|| &bytes(address + FIRST * self.stride())[..self.dimension]);
         row(bytes(address), low)
     }
@@ -322,7 +324,11 @@ impl View {
 
     /// Replaces the links of a row.
     pub(super) fn set_links(&self, row: usize, rows: impl Iterator<Item = u32>) {
-        let (links, mut new) = (self.links(row), rows.map(|row| row + 1).collect::<Vec<u32>>());
+        let links = self.links(row);
+        if links[0].load(Ordering::Relaxed) == 0 {
+            return links.iter().zip(rows).for_each(|(link, row)| link.store(row + 1, Ordering::Relaxed));
+        }
+        let mut new: Vec<u32> = rows.map(|row| row + 1).collect();
         // Links that stay keep their places: a search that reads them meanwhile could miss one that moves.
         for (place, link) in links.iter().enumerate().take(new.len()) {
             let old = link.load(Ordering::Relaxed);
