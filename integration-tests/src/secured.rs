@@ -141,8 +141,17 @@ impl Secured {
     /// # Errors
     /// If `address` is invalid.
     pub fn channel(&self, address: &str) -> Result<Channel> {
+        self.channel_with_window(address, None)
+    }
+
+    /// As [`Secured::channel`]. It accepts `window` bytes of each answer before they are read; `None`: the default.
+    ///
+    /// # Errors
+    /// If `address` is invalid.
+    pub fn channel_with_window(&self, address: &str, window: Option<u32>) -> Result<Channel> {
         let dialer = Dialer::client(&ServerTrust { ca: Some(self.file("ca.pem")) })?;
-        Ok(dialer.endpoint(address)?.connect_timeout(Duration::from_secs(2)).connect_with_connector_lazy(dialer))
+        let endpoint = dialer.endpoint(address)?.initial_stream_window_size(window);
+        Ok(endpoint.connect_timeout(Duration::from_secs(2)).connect_with_connector_lazy(dialer))
     }
 
     /// A channel to a shard node, as a peer with the certificate `name`.

@@ -1,8 +1,9 @@
-//! Tests overload: served requests keep their latency, others are refused early, and one client's flood does not slow down other
+//! Tests overload: served requests keep their latency, others are refused early, and one client's attack does not slow down other
 //! clients. Slow; run by hand.
 
+mod attacks;
 mod capacity;
-mod flood;
+mod polite;
 
 use std::time::{Duration, Instant};
 

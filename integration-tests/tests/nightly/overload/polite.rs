@@ -1,33 +1,23 @@
-//! One client floods the cluster with pictures as fast as it gets answers. Meanwhile a polite client searches and writes at a
-//! moderate rate.
+//! Measures what an attack costs a polite client, which searches and writes at a moderate rate.
 
-use std::io::Cursor;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use image::{DynamicImage, ImageBuffer, ImageFormat, PixelWithColorType, Primitive, RgbImage, Rgba};
 use omma_integration_tests::client::{Client, picture_image};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
-use omma_proto::v1::query::Target;
 use omma_proto::v1::{BatchGetImagesRequest, PutImagesResponse};
-use tokio::task::JoinSet;
+use tokio::runtime::Runtime;
 
-use super::{COLLECTION, PATIENCE, memory_is_bounded, percentile, search, started};
+use super::{COLLECTION, PATIENCE, memory_is_bounded, percentile, search};
 
-/// Concurrent calls of the flood: half searches, half puts.
-const FLOODERS: usize = 32;
 const POLITE_SEARCHES: usize = 400;
-/// Side of the largest square picture that is accepted with [`NODE_MEMORY`](super::NODE_MEMORY), in pixels.
-const LARGEST: u32 = 5_792;
-/// Limit for the polite client's p99 latency during the flood, as a multiple of that without a flood.
-const MOST_TIMES: u32 = 3;
+/// Limit for the polite client's p99 latency during an attack, as a multiple of that without one.
+const MOST_TIMES: f64 = 3.0;
 
 /// Latencies of the polite client.
 struct Polite {
@@ -69,62 +59,39 @@ async fn polite(client: &Client, picture: &Bytes, phase: &str) -> Result<Polite>
     Ok(Polite { searches, writes, stored })
 }
 
-fn acknowledged(answer: &PutImagesResponse) -> bool {
+pub(super) fn acknowledged(answer: &PutImagesResponse) -> bool {
     answer.results.iter().all(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
 }
 
-fn hostile_files(folder: &Path) -> Result<Vec<Bytes>> {
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder)?.map(|e| Ok(e?.path())).collect::<Result<_>>()?;
-    files.sort();
-    files.iter().map(|path| Ok(std::fs::read(path)?.into())).collect()
+/// Attackers with a key of their own. They have their own thread, so that they do not delay the polite client in this process.
+pub(super) struct Attackers {
+    runtime: Runtime,
+    /// Calls or connections so far.
+    attempts: Arc<AtomicU64>,
+    /// Ids of their acknowledged images.
+    stored: Arc<std::sync::Mutex<Vec<String>>>,
 }
 
-/// A running flood.
-struct Flood {
-    stop: Arc<AtomicBool>,
-    sent: Arc<AtomicU64>,
-    flooders: JoinSet<Vec<String>>,
-}
-
-impl Flood {
-    fn begin(cluster: &Cluster, files: &Arc<Vec<Bytes>>) -> Result<Self> {
-        let (stop, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let (secured, mut flooders) = (cluster.secured()?, JoinSet::new());
-        for n in 0..FLOODERS {
-            let client = Client::with_key(secured.channel(cluster.address()?)?, secured.other_key())?;
-            flooders.spawn(flooder(n, client, files.clone(), stop.clone(), sent.clone()));
-        }
-        Ok(Self { stop, sent, flooders })
+impl Attackers {
+    /// A client with a connection of its own, which accepts `window` bytes of each answer before they are read.
+    pub(super) fn client(&self, cluster: &Cluster, window: Option<u32>) -> Result<Client> {
+        let (_runtime, secured) = (self.runtime.enter(), cluster.secured()?);
+        Client::with_key(secured.channel_with_window(cluster.address()?, window)?, secured.other_key())
     }
 
-    /// Stops the flood. Returns the ids of its acknowledged images.
-    async fn end(self) -> Vec<String> {
-        self.stop.store(true, Ordering::Relaxed);
-        self.flooders.join_all().await.concat()
+    /// Calls `attempt` again and again, with a new number each time. It returns the id of the image that it stored, if any.
+    pub(super) fn repeat<F>(&self, attempt: impl Fn(u64) -> F + Send + 'static)
+    where
+        F: Future<Output = Option<String>> + Send,
+    {
+        let (attempts, stored) = (self.attempts.clone(), self.stored.clone());
+        self.runtime.spawn(async move {
+            loop {
+                let id = attempt(attempts.fetch_add(1, Ordering::Relaxed)).await;
+                stored.lock().into_iter().for_each(|mut stored| stored.extend(id.clone()));
+            }
+        });
     }
-}
-
-async fn flooder(
-    n: usize,
-    client: Client,
-    files: Arc<Vec<Bytes>>,
-    stop: Arc<AtomicBool>,
-    sent: Arc<AtomicU64>,
-) -> Vec<String> {
-    let (mut stored, mut at) = (Vec::new(), n);
-    while !stop.load(Ordering::Relaxed) {
-        let picture = files[at % files.len()].clone();
-        if n.is_multiple_of(2) {
-            let _ = client.search(COLLECTION, Target::Picture(picture), 1).await;
-        } else {
-            let id = format!("flood {n} {at}");
-            let answer = client.put(COLLECTION, vec![picture_image(&id, picture)]).await;
-            stored.extend(answer.is_ok_and(|answer| acknowledged(&answer)).then_some(id));
-        }
-        at += 1;
-        sent.fetch_add(1, Ordering::Relaxed);
-    }
-    stored
 }
 
 /// Checks that all images of `ids` exist.
@@ -137,69 +104,39 @@ async fn all_found(client: &Client, ids: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Compares the latencies of the polite client without a flood, and with a flood of `files`.
-async fn flooded_with(name: &str, files: Vec<Bytes>, picture: &RgbImage) -> Result<()> {
-    let files = Arc::new(files);
-    let (cluster, client, _) = started(name).await?;
-    let picture = jpeg(picture, 90)?;
+/// Compares the latencies of the polite client without an attack, and with the one that `begin` begins. It searches with a
+/// picture of `width` pixels. Prints a row of the table in `docs/security.md`.
+pub(super) async fn compare(
+    name: &str,
+    cluster: &Cluster,
+    width: u32,
+    begin: impl FnOnce(&Attackers) -> Result<()>,
+) -> Result<()> {
+    let (client, picture) = (cluster.client()?, jpeg(&draw(1, width, width * 3 / 4), 90)?);
     client.store(COLLECTION, vec![picture_image("known", picture.clone())], PATIENCE).await?;
     polite(&client, &picture, "warm").await?;
     let quiet = polite(&client, &picture, "quiet").await?;
 
-    let flood = Flood::begin(&cluster, &files)?;
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    let begin = (Instant::now(), flood.sent.load(Ordering::Relaxed));
-    let beside = polite(&client, &picture, "beside").await;
-    let sent = flood.sent.load(Ordering::Relaxed) - begin.1;
-    let rate = sent as f64 / begin.0.elapsed().as_secs_f64();
-    let flooded = flood.end().await;
-    let beside = beside.context("the polite client was hurt")?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let (attackers, begun) = (Attackers { runtime, attempts: Arc::default(), stored: Arc::default() }, Instant::now());
+    let attacked = async {
+        begin(&attackers)?;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        polite(&client, &picture, "attacked").await.context("the polite client was hurt")
+    };
+    let attacked = attacked.await;
+    let rate = attackers.attempts.load(Ordering::Relaxed) as f64 / begun.elapsed().as_secs_f64();
+    attackers.runtime.shutdown_background();
+    let attacked = attacked?;
 
-    for (name, took) in [("quiet", &quiet), ("beside the flood", &beside)] {
-        for (what, took) in [("searches", &took.searches), ("writes", &took.writes)] {
-            let (n, p50, p99) = (took.len(), percentile(took, 50), percentile(took, 99));
-            note!("polite client, {name}: {n} {what}, p50 {p50:.1?}, p99 {p99:.1?}");
-        }
-    }
-    note!("the flood: {rate:.0} pictures a second, {} of them stored", flooded.len());
-    memory_is_bounded(&cluster)?;
-    all_found(&client, &[&quiet.stored[..], &beside.stored, &flooded].concat()).await?;
-    for (what, quiet, beside) in
-        [("searches", &quiet.searches, &beside.searches), ("writes", &quiet.writes, &beside.writes)]
-    {
-        let (quiet, beside) = (percentile(quiet, 99), percentile(beside, 99));
-        ensure!(beside < quiet * MOST_TIMES, "p99 of {what} {beside:?}, quiet {quiet:?}");
-    }
+    let p99 = |took: &[Duration]| percentile(took, 99).as_secs_f64() * 1e3;
+    let pairs =
+        [(&quiet.searches, &attacked.searches), (&quiet.writes, &attacked.writes)].map(|(a, b)| (p99(a), p99(b)));
+    let cells = pairs.map(|(quiet, attacked)| format!("{quiet:.0} → {attacked:.0} ms | {:.1}", attacked / quiet));
+    note!("| {name} | {rate:.0} | {} |", cells.join(" | "));
+    memory_is_bounded(cluster)?;
+    let of_attackers = attackers.stored.lock().map(|stored| stored.clone()).unwrap_or_default();
+    all_found(&client, &[quiet.stored, attacked.stored, of_attackers].concat()).await?;
+    ensure!(pairs.iter().all(|(quiet, attacked)| *attacked < quiet * MOST_TIMES), "{cells:?}");
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute; measures"]
-async fn a_flood_of_hostile_pictures_beside_a_polite_client() -> Result<()> {
-    let Some(folder) = shared_data("malformed/synthetic") else { return Ok(()) };
-    flooded_with("flood", hostile_files(&folder)?, &draw(1, 400, 300)).await
-}
-
-/// An empty picture with the largest accepted number of pixels.
-fn largest<P: PixelWithColorType<Subpixel: Primitive>>() -> Result<Vec<Bytes>>
-where
-    DynamicImage: From<ImageBuffer<P, Vec<P::Subpixel>>>,
-{
-    let mut png = Cursor::new(Vec::new());
-    DynamicImage::from(ImageBuffer::<P, _>::new(LARGEST, LARGEST)).write_to(&mut png, ImageFormat::Png)?;
-    Ok(vec![png.into_inner().into()])
-}
-
-/// Each picture is valid, and needs nearly all memory for decoding.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute; measures"]
-async fn a_flood_of_the_largest_pictures_beside_a_polite_client() -> Result<()> {
-    flooded_with("largest", largest::<Rgba<u8>>()?, &draw(1, 1600, 1200)).await
-}
-
-/// Each file has about a megabyte, and is refused after it was read.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a minute; measures"]
-async fn a_flood_of_large_files_beside_a_polite_client() -> Result<()> {
-    flooded_with("large-files", largest::<Rgba<u16>>()?, &draw(1, 1600, 1200)).await
 }
