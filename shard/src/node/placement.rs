@@ -200,7 +200,7 @@ async fn run_steps(node: &Node, metadata: &Metadata, groups: &BTreeMap<GroupId, 
             changes.push(async move {
                 let made = peers::change_members(&node.dialer, &leader.address, change).await;
                 match &made {
-                    Ok(()) => tracing::info!(?step, "placement"),
+                    Ok(_) => tracing::info!(?step, "placement"),
                     Err(status) => tracing::info!(?step, reason = status.message(), "a step has to wait"),
                 }
                 made.is_ok()
