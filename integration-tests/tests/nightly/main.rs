@@ -2,6 +2,7 @@
 
 mod alerts;
 mod broken;
+mod disk_space;
 mod elections;
 mod index_rate;
 mod leader_kills;

@@ -177,6 +177,19 @@ fn many_equal_vectors_do_not_hide_others() {
     assert!(lost.is_empty(), "{lost:?}, {:?}", index.stats());
 }
 
+/// Each write asks for it, on a thread that also serves Raft. It once looked at every duplicate, under the graph's locks.
+#[test]
+fn the_number_of_unindexed_vectors_needs_no_lock_of_the_graph() {
+    let (index, vectors) = filled(1);
+    (1..1_000).for_each(|i| index.insert(key(i), &vectors[0]));
+    index.link(900).unwrap();
+    let (index, (sender, answer)) = (Arc::new(index), std::sync::mpsc::channel());
+    let (asked, generation) = (index.clone(), index.current());
+    let _locks = (index.worker.lock(), generation.graph.copies.write());
+    std::thread::spawn(move || sender.send(asked.unindexed()));
+    assert_eq!(answer.recv_timeout(std::time::Duration::from_secs(30)), Ok(100));
+}
+
 #[test]
 fn invalid_vectors_are_refused() {
     let (index, _) = filled(10);

@@ -122,6 +122,15 @@ fn removed_records_take_no_memory() {
 }
 
 /// Records come and go while a compaction runs.
+/// Searches wait for a removal. Renumbering takes long, so it is left to a compaction, for which they do not wait.
+#[test]
+fn removals_never_renumber_rows() {
+    let mut index = numbered(10_000);
+    let numbering = index.numbering;
+    (1..=9_000).for_each(|key| index.remove(key));
+    assert_eq!((index.numbering, index.keys.len()), (numbering, 10_000));
+}
+
 #[test]
 fn a_compaction_keeps_concurrent_changes() {
     let seed: u64 = rand::random();

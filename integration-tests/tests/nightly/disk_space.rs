@@ -1,0 +1,68 @@
+//! Measures the disk space of a collection that is written once, overwritten ten times, and emptied.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures::{StreamExt, TryStreamExt};
+use omma_integration_tests::client::{Client, vector_image};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::note;
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
+
+const IMAGES: usize = 20_000;
+const DIMENSION: usize = 512;
+const BATCH: usize = 200;
+/// Time from the last write to the measurement.
+const REST: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(600);
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "measures, for minutes"]
+async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
+    let (seed, cluster) = (seed("disk_space"), Cluster::start(ClusterOptions::single("disk_space")).await?);
+    let (client, data) = (cluster.client()?, cluster.data_folder(0)?);
+    client.create("c", Some(DIMENSION as u32)).await?;
+    note!("| MB | records | graphs | journal | Raft log |");
+    write_all(&client, seed, 0).await?;
+    let once = after_rest("written once", data).await?;
+    for round in 1..=10 {
+        write_all(&client, seed, round).await?;
+    }
+    let overwritten = after_rest("overwritten ten times", data).await?;
+    let ids: Vec<String> = (0..IMAGES).map(|i| format!("v{i}")).collect();
+    for ids in ids.chunks(BATCH) {
+        client.delete("c", &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    }
+    let emptied = after_rest("all deleted", data).await?;
+    ensure!(overwritten <= 2 * once && emptied < once / 20, "{once}, {overwritten} and {emptied} bytes");
+    Ok(())
+}
+
+async fn write_all(client: &Client, seed: u64, round: usize) -> Result<()> {
+    let image =
+        |i| vector_image(&format!("v{i}"), unit_vector(&mut generator(seed, (round * IMAGES + i) as u64), DIMENSION));
+    let batch = |first| client.store("c", (first..first + BATCH).map(image).collect(), PATIENCE);
+    let stored = futures::stream::iter((0..IMAGES).step_by(BATCH).map(batch)).buffer_unordered(4);
+    stored.try_for_each(async |_| Ok(())).await
+}
+
+/// Prints a row of the table. Returns the bytes of records and graphs: journal and log have limits of their own, which do not
+/// depend on the collection.
+async fn after_rest(name: &str, data: &Path) -> Result<u64> {
+    tokio::time::sleep(REST).await;
+    let [records, graphs, state, log] =
+        ["state/keyspaces", "state/checkpoints", "state", "raft"].map(|f| bytes_in(&data.join(f)));
+    let cells = [records, graphs, state - records - graphs, log].map(|bytes| format!("{:.1}", bytes as f64 / 1e6));
+    note!("| {name} | {} |", cells.join(" | "));
+    Ok(records + graphs)
+}
+
+/// Bytes that the files below `folder` take on the disk.
+fn bytes_in(folder: &Path) -> u64 {
+    let of = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => bytes_in(&entry.path()),
+        found => found.map_or(0, |found| std::os::unix::fs::MetadataExt::blocks(&found) * 512),
+    };
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(of).sum()
+}
