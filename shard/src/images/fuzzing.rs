@@ -13,15 +13,13 @@ use crate::format::{open_embedding, open_message, open_u64, seal};
 use crate::store::Store;
 
 const GROUP: u32 = 1;
-/// Size of the chunks in which the snapshot arrives.
-const CHUNK: usize = 100;
 
 /// Installs a snapshot, which may be refused. If it is accepted, its records must be readable.
 ///
 /// # Panics
 /// If they are not, or if the store fails.
 pub fn snapshot(store: &Store, bytes: &[u8]) {
-    let chunks: Vec<_> = bytes.chunks(CHUNK).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
+    let chunks = [Ok(Bytes::copy_from_slice(bytes))];
     let taken = snapshot::write(store, GROUP, 0, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
     let table = super::contents::state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
     if taken.is_ok() {

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
@@ -21,10 +21,8 @@ use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::store::{Batch, Store, TableView};
 
 const FORMAT: u32 = 3;
-/// Approximate size of a chunk. It is smaller in tests, so that little data still makes many chunks.
+/// Approximate size of a chunk, which has whole items. It is smaller in tests, so that little data still makes many chunks.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
-/// Largest item. An embedding and its attributes are many times smaller.
-const MAX_ITEM_BYTES: usize = 64 << 20;
 /// Each record takes three entries, or four with a thumbnail.
 const ENTRIES_PER_BATCH: usize = 768;
 
@@ -99,11 +97,12 @@ pub(super) fn write(
     progress: &AtomicU64,
 ) -> Result<(), StateError> {
     let table = state_table(store, group, generation)?;
-    let (mut receiver, mut pending) = (Receiver::default(), BytesMut::new());
+    let mut receiver = Receiver::default();
     for chunk in chunks {
-        pending.extend_from_slice(&chunk?);
-        while let Some(item) = take_item(&mut pending)? {
-            receiver.item(item)?;
+        let mut chunk = chunk?;
+        while !chunk.is_empty() {
+            let item = SnapshotItem::decode_length_delimited(&mut chunk).map_err(|e| damaged(e.to_string()))?;
+            receiver.item(item.item.ok_or_else(|| damaged("an item is empty"))?)?;
             if receiver.batch.len() >= ENTRIES_PER_BATCH {
                 table.apply(std::mem::take(&mut receiver.batch))?;
             }
@@ -111,7 +110,7 @@ pub(super) fn write(
         progress.store(receiver.received, Ordering::Relaxed);
     }
     let Receiver { mut batch, collections, ended, .. } = receiver;
-    if !ended || !pending.is_empty() {
+    if !ended {
         return Err(damaged("it is incomplete"));
     }
     for collection in collections.into_values() {
@@ -119,25 +118,6 @@ pub(super) fn write(
     }
     batch.insert(keys::RAFT, seal(raft));
     Ok(table.apply(batch)?)
-}
-
-/// Takes the next item, if it has arrived completely.
-fn take_item(pending: &mut BytesMut) -> Result<Option<Item>, StateError> {
-    let mut peek = &pending[..];
-    let Ok(len) = prost::decode_length_delimiter(&mut peek) else {
-        // A varint has at most ten bytes. If more have arrived, it is damaged, not incomplete.
-        return if pending.len() > 10 { Err(damaged("an item has no length")) } else { Ok(None) };
-    };
-    if len > MAX_ITEM_BYTES {
-        return Err(damaged("an item is too large"));
-    }
-    let prefix = pending.len() - peek.len();
-    if peek.len() < len {
-        return Ok(None);
-    }
-    pending.advance(prefix);
-    let item = SnapshotItem::decode(pending.split_to(len).freeze()).map_err(|e| damaged(e.to_string()))?;
-    item.item.map(Some).ok_or_else(|| damaged("an item is empty"))
 }
 
 /// Turns items into entries of the table. Counts and digests are computed from the records that arrive.
