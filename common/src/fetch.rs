@@ -202,9 +202,11 @@ fn publish(scratch: &TempDir, target: &Path) -> Result<(), FetchError> {
 /// SHA-256 of the first [`MAX_PACKAGE_BYTES`] of a file.
 fn digest(path: &Path) -> Result<String, FetchError> {
     let mut file = fs::File::open(path).map_err(FetchError::io(path))?.take(MAX_PACKAGE_BYTES);
-    let mut hasher = Sha256::new();
-    std::io::copy(&mut file, &mut hasher).map_err(FetchError::io(path))?;
-    Ok(format!("{:x}", hasher.finalize()))
+    let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 64 << 10]);
+    while let count @ 1.. = file.read(&mut buffer).map_err(FetchError::io(path))? {
+        hasher.update(&buffer[..count]);
+    }
+    Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 #[cfg(test)]

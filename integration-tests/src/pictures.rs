@@ -6,7 +6,7 @@ use anyhow::Result;
 use bytes::Bytes;
 use image::codecs::jpeg::JpegEncoder;
 use image::{ImageFormat, Rgb, RgbImage, imageops};
-use rand::Rng;
+use rand::RngExt;
 
 use crate::vectors::generator;
 

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Mutex;
 
 use anyhow::{Context, Result};
-use rand::Rng;
+use rand::RngExt;
 
 const FIRST: u16 = 12_000;
 const LAST: u16 = 31_999;

@@ -2,7 +2,7 @@
 
 use crate::note;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Environment variable with a seed, to repeat a run.
 pub const SEED_VARIABLE: &str = "OMMA_TEST_SEED";

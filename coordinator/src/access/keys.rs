@@ -64,7 +64,7 @@ pub fn new_key(
 
 /// The hash of a key as in the file.
 fn hash(key: &str) -> String {
-    format!("{HASH_PREFIX}{:x}", Sha256::digest(key))
+    Sha256::digest(key).iter().fold(HASH_PREFIX.to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
 /// Whether a credential is a key and not a token.

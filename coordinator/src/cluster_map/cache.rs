@@ -14,7 +14,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::{GetMetadataRequest, GetMetadataResponse};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 

@@ -1,6 +1,6 @@
 //! Generates random messages.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Random bytes. Half of the results look like a message: a few fields with random numbers, types and lengths.

@@ -1,7 +1,7 @@
 //! The checker accepts possible histories and rejects impossible ones, even if they differ little.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::history::model::{Answer, Call, Effect};

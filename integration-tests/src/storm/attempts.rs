@@ -5,7 +5,7 @@ use std::time::Duration;
 use omma_common::error::{Reason, reason_of};
 use omma_proto::RpcStatus;
 use omma_proto::v1::PutImagesResponse;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status};

@@ -8,7 +8,7 @@ use omma_proto::v1::{
     Consistency, DeleteImagesRequest, DeleteImagesResponse, GetImageRequest, Image, PutEffect, PutImagesRequest,
     PutImagesResponse, SessionToken,
 };
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tonic::{Code, Response, Status};
 

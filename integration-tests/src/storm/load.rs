@@ -213,7 +213,7 @@ async fn search_any(coordinators: Vec<Client>, seen: Arc<Records>) {
     let mut rng = generator(seen.seed, u64::MAX);
     let mut value = 0;
     while !seen.stopped() {
-        let client = &coordinators[rand::Rng::random_range(&mut rng, 0..coordinators.len())];
+        let client = &coordinators[rand::RngExt::random_range(&mut rng, 0..coordinators.len())];
         let request = super::attempts::request(search(&seen, value, Consistency::Any, Vec::new()));
         let answer = timeout(LONGEST_SEARCH, client.searches().search(request)).await;
         match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("the test's own patience is over"))) {

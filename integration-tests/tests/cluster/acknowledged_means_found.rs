@@ -8,7 +8,7 @@ use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::IngestImagesRequest;
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};

@@ -16,7 +16,7 @@ use omma_integration_tests::replicas::missing;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_shard::images::offline;
 use omma_shard::store::{Batch, Store};
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::Instant;
 
 const COLLECTION: &str = "faults";
@@ -61,7 +61,7 @@ fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
 
 /// Flips one bit in each `stretch` bytes of the first half of a file. The other half has the lengths of its parts: a wrong
 /// one could make the store ask for more memory than there is (`docs/reliability.md`).
-fn flip(file: &Path, stretch: usize, rng: &mut impl Rng) -> Result<()> {
+fn flip(file: &Path, stretch: usize, rng: &mut impl RngExt) -> Result<()> {
     let mut bytes = std::fs::read(file)?;
     let half = bytes.len() / 2;
     ensure!(half > 0, "{} is empty", file.display());

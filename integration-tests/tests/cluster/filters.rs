@@ -12,7 +12,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::*;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 const COLLECTION: &str = "filters";

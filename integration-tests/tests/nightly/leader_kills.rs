@@ -22,7 +22,7 @@ use omma_integration_tests::replicas::metadata_of;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::{Consistency, PutImagesRequest, Query, SearchRequest};
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! What the benches share: embeddings out of a seed.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// `count` unit vectors around a hundred centres.
 pub(crate) fn clustered(seed: u64, count: usize, dimension: usize) -> Vec<Vec<f32>> {

@@ -2,7 +2,7 @@
 
 use omma_common::topk::TopK;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

@@ -96,7 +96,7 @@ mod tests {
     use omma_proto::internal::v1::image_command::Command;
     use omma_proto::internal::v1::{DeleteRecords, PutRecord, PutRecords};
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::super::tests::{DIMENSION, UID, apply, open, seed, unit};
     use super::*;

@@ -11,7 +11,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::ImageState;
 use super::tests::{DIMENSION, UID, apply, open, seed, unit, until};

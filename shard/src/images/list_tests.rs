@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{GroupHitsBy, PutRecord, PutRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Filter, ImageOrder};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::filter_tests::History;
 use super::tests::{DIMENSION, UID, apply, open, seed, unit};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, PutRecord, PutRecords};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::command::encode;
 use super::tests::WITH_EMBEDDING;

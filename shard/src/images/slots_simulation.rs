@@ -17,7 +17,7 @@ use omma_proto::internal::v1::*;
 use omma_proto::v1::PutEffect;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::command::encode;
 use super::ranking::ImageQuery;

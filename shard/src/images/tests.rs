@@ -15,7 +15,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, DropRecords, GroupHit, ImageOutcome, PutRecord, PutRecords};
 use omma_proto::v1::{Filter, PutEffect};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::command::{decode_outcome, encode};

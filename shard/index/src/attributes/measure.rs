@@ -9,7 +9,7 @@ use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{EqualsCondition, RangeCondition};
 use parking_lot::RwLock;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use roaring::RoaringTreemap;
 
 use super::*;

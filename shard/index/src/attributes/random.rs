@@ -8,7 +8,7 @@ use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
     AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition, StringList,
 };
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

@@ -9,7 +9,7 @@ use omma_proto::v1::range_condition::Upper;
 use parking_lot::RwLock;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::random::{attributes, filter};
 use super::*;

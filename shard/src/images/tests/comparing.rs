@@ -4,7 +4,7 @@ use bytes::Bytes;
 use omma_proto::internal::v1::DeleteRecords;
 use omma_proto::internal::v1::image_command::Command;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::{History, UID, apply, open, put, seed, unit};

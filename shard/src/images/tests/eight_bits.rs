@@ -5,7 +5,7 @@ use omma_common::vector::{normalise, to_bytes};
 use omma_proto::internal::v1::{PutRecord, PutRecords};
 use omma_proto::v1::Quantization;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

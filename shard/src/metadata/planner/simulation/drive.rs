@@ -6,7 +6,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{ChangeMembersRequest, RaftNode, SetMovesPaused};
-use rand::Rng;
+use rand::RngExt;
 
 use super::LOST_AFTER;
 use super::model::{GroupModel, SimNode};

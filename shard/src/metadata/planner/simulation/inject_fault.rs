@@ -9,7 +9,7 @@ use omma_proto::internal::v1::{
     ChangeMembersRequest, DiskSpaceLevel, Node, PutNode, SetGroups, SetMovesPaused, SetNodeState,
 };
 use omma_proto::v1::NodeState;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
 use super::model::{GroupModel, SimNode};

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{EndSlotMove, FormCluster, Metadata, MetadataCommand, Node, SwitchSlots};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::model::{GroupModel, SimNode};
 use crate::images::slots::slot_set;
