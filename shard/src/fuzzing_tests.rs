@@ -19,7 +19,7 @@ use super::*;
 use crate::random_attributes::attributes as some_attributes;
 use crate::store::Store;
 use omma_index::attributes::{AttributeIndex, export};
-use omma_index::{IndexConfig, LiveIndex, Storage};
+use omma_index::{IndexConfig, LiveIndex, Precision};
 
 /// Time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -79,8 +79,8 @@ fn every_seed_is_harmless() {
 
 fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let mut seeds = Vec::new();
-    for storage in 0..3u8 {
-        seeds.push(("graph", [vec![storage], a_graph(storage)].concat()));
+    for precision in 0..3u8 {
+        seeds.push(("graph", [vec![storage], a_graph(precision)].concat()));
     }
     seeds.extend(pictures().into_iter().map(|bytes| ("picture", bytes)));
     seeds.push(("attributes", an_attribute_index()));
@@ -104,10 +104,10 @@ fn pictures() -> Vec<Vec<u8>> {
     [Bmp, Gif, Jpeg, Png, Tiff, WebP].map(encode).into()
 }
 
-fn a_graph(storage: u8) -> Vec<u8> {
-    let storage = [Storage::F32, Storage::F16, Storage::I8][usize::from(storage)];
+fn a_graph(precision: u8) -> Vec<u8> {
+    let precision = [Precision::F32, Precision::F16, Precision::I8][usize::from(precision)];
     let small = IndexConfig {
-        storage,
+        precision,
         connectivity: 4,
         expansion_add: 16,
         expansion_search: 16,

@@ -31,13 +31,13 @@ fn is_searched() -> bool {
 }
 
 /// A builder's piece of work. Dropping it sleeps if anybody searches, so that the builder keeps to its share of the processors.
-pub(super) struct Work {
+pub(super) struct ThrottleGuard {
     /// Number of threads to build with.
     pub(super) threads: usize,
     begun: Instant,
 }
 
-impl Work {
+impl ThrottleGuard {
     /// Begins a piece of work on at most `most` threads.
     pub(super) fn begin(most: usize) -> Self {
         let builders = BUILDERS.fetch_add(1, Ordering::Relaxed) + 1;
@@ -46,7 +46,7 @@ impl Work {
     }
 }
 
-impl Drop for Work {
+impl Drop for ThrottleGuard {
     fn drop(&mut self) {
         const MAX_REST: Duration = Duration::from_secs(2);
         if is_searched() {
@@ -87,8 +87,8 @@ mod tests {
 
     #[test]
     fn builders_count_while_they_work() {
-        (0..100).for_each(|_| drop(Work::begin(1)));
-        let _two = [Work::begin(1), Work::begin(1)];
+        (0..100).for_each(|_| drop(ThrottleGuard::begin(1)));
+        let _two = [ThrottleGuard::begin(1), ThrottleGuard::begin(1)];
         // Other tests build graphs, too.
         let builders = BUILDERS.load(Ordering::Relaxed);
         assert!((2..100).contains(&builders), "{builders}");

@@ -2,7 +2,7 @@
 //!
 //! `OMIX`, u32 version, u32 dimension, u32 whether rows have low bytes; u64 number of rows, duplicates, extra links, checked rows.
 //! For each row its key (u64), two scales (f32), high bytes, low bytes. For each duplicate the rows (u32) of the original and of itself.
-//! For each of [`Extra::pairs`](super::graph::Extra::pairs) two rows (u32). For each row the number (u8) of levels on which it has links, 0
+//! For each of [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row the number (u8) of levels on which it has links, 0
 //! if it is not in the graph. For each of these levels, row by row, the number of links and the rows that they lead to (u32). All numbers
 //! are little-endian.
 

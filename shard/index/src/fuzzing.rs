@@ -1,18 +1,18 @@
 //! Fuzzing of vector indexes in checkpoints.
 
 use super::live::LiveIndex;
-use super::{IndexConfig, Storage};
+use super::{IndexConfig, Precision};
 
-/// The first byte chooses the storage; the others are an exported index. If they are valid, searches it, inserts into
+/// The first byte chooses the precision; the others are an exported index. If they are valid, searches it, inserts into
 /// it and exports it: a neighbour that does not exist would be read from foreign memory.
 ///
 /// # Panics
 /// If a valid index cannot be used.
 pub fn graph(bytes: &[u8]) {
-    let Some((storage, bytes)) = bytes.split_first() else { return };
-    let storage = [Storage::F32, Storage::F16, Storage::I8][usize::from(storage % 3)];
+    let Some((precision, bytes)) = bytes.split_first() else { return };
+    let precision = [Precision::F32, Precision::F16, Precision::I8][usize::from(precision % 3)];
     let small = IndexConfig {
-        storage,
+        precision,
         connectivity: 4,
         expansion_add: 16,
         expansion_search: 16,

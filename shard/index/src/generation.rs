@@ -10,7 +10,7 @@ use super::builder::{Builder, in_parallel};
 use super::graph::Graph;
 use super::quantize::Query;
 use super::rows::{Rows, View};
-use super::walk::{Accept, Best, Scored, Walk};
+use super::walk::{Accept, BestRows, Scored, Walk};
 use super::{Candidate, IndexConfig, IndexError, activity};
 
 /// Rows that are inserted into the graph at once.
@@ -65,7 +65,7 @@ impl IndexGeneration {
         let (view, from) = (self.rows.view(), self.graph.indexed_rows());
         let end = from.saturating_add(max).min(view.len());
         for first in (from..end).step_by(BATCH) {
-            let work = activity::Work::begin(self.config.threads);
+            let work = activity::ThrottleGuard::begin(self.config.threads);
             let (threads, last) = (work.threads, (first + BATCH).min(end));
             let living: Vec<usize> = (first..last).filter(|row| !view.is_removed(*row)).collect();
             let new = self.without_duplicates(&view, living, threads)?;
@@ -236,7 +236,7 @@ impl Search<'_> {
         best.into_rows().collect()
     }
 
-    fn compare_range(&self, rows: std::ops::Range<usize>, best: &mut Best, accept: impl Fn(usize) -> bool) {
+    fn compare_range(&self, rows: std::ops::Range<usize>, best: &mut BestRows, accept: impl Fn(usize) -> bool) {
         for part in self.view.parts(rows) {
             self.query.rough_each(part, |scored| {
                 if best.wants(scored) && accept(scored.row()) {
@@ -254,7 +254,7 @@ impl Search<'_> {
         const SPARE: usize = 4;
         // A scan misses nothing. The spare candidates only make up for scores that were rounded to high bytes.
         let kept = self.size.kept.min(SPARE * self.size.wanted).max(self.size.wanted);
-        let (mut best, mut chunk) = (Best::new(kept), Vec::with_capacity(CHUNK.min(allowed.len())));
+        let (mut best, mut chunk) = (BestRows::new(kept), Vec::with_capacity(CHUNK.min(allowed.len())));
         let mut finder = self.view.finder();
         allowed.for_each(&mut |number, key| {
             chunk.extend(finder.find(number, key));
@@ -268,7 +268,7 @@ impl Search<'_> {
     }
 
     /// Offers `rows`, which ascend, to `best`.
-    fn compare(&self, rows: &[usize], best: &mut Best) {
+    fn compare(&self, rows: &[usize], best: &mut BestRows) {
         /// Distance of the prefetch, in rows.
         const AHEAD: usize = 16;
         let lives = |row: usize| !self.view.is_removed(row);
@@ -290,8 +290,8 @@ impl Search<'_> {
         });
     }
 
-    fn best(&self) -> Best {
-        Best::new(self.size.kept.max(self.size.wanted))
+    fn best(&self) -> BestRows {
+        BestRows::new(self.size.kept.max(self.size.wanted))
     }
 
     /// Removes duplicates, and ranks `rows` by their full stored precision.

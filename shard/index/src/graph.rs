@@ -9,23 +9,23 @@ use parking_lot::RwLock;
 
 use super::quantize::{Query, dot_of_rows};
 use super::rows::View;
-use super::walk::{Best, Scored, Walk};
+use super::walk::{BestRows, Scored, Walk};
 
 /// Candidates of a quick search, which is enough to reach nearly every row.
 pub(super) const QUICK: usize = 24;
 /// Cosine of nearly equal rows, such as frames of a film.
 const NEARLY_EQUAL: f32 = 0.995;
 
-/// What leads to rows that the engine has left without links to them.
+/// Links and entry points for rows that usearch has left unreachable.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Extra {
+pub(super) struct RepairLinks {
     /// Links by row.
     pub(super) links: HashMap<u32, Vec<u32>>,
     /// Each search also begins at these: no other row near them can be reached.
     entry_points: Vec<u32>,
 }
 
-impl Extra {
+impl RepairLinks {
     /// Links (from, to). An entry point leads to itself.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (u32, u32)> {
         let links = self.links.iter().flat_map(|(from, rows)| rows.iter().map(|to| (*from, *to)));
@@ -38,15 +38,15 @@ impl Extra {
 pub(super) struct Graph {
     /// The graph covers the rows before this one.
     indexed_rows: AtomicUsize,
-    upper: RwLock<Upper>,
-    extra: RwLock<Arc<Extra>>,
+    upper: RwLock<UpperLevels>,
+    extra: RwLock<Arc<RepairLinks>>,
     /// Exact duplicates, by the first row with the same embedding. Only that one is a node: hundreds of equal nodes would link to each
     /// other only, and cut off the rest.
     pub(super) copies: RwLock<HashMap<u32, Vec<u32>>>,
 }
 
 #[derive(Default)]
-struct Upper {
+struct UpperLevels {
     /// The entry point: a row of the highest level.
     entry: Option<usize>,
     /// Links by row, for each level above the ground.
@@ -100,7 +100,7 @@ impl Graph {
         self.upper.write().entry = Some(row);
     }
 
-    /// Adds [`Extra::pairs`].
+    /// Adds [`RepairLinks::pairs`].
     pub(super) fn add_extra(&self, pairs: impl IntoIterator<Item = (u32, u32)>) {
         let mut pairs = pairs.into_iter().peekable();
         if pairs.peek().is_none() {
@@ -108,7 +108,7 @@ impl Graph {
             return;
         }
         let mut extra = self.extra.write();
-        let Extra { links, entry_points } = Arc::make_mut(&mut extra);
+        let RepairLinks { links, entry_points } = Arc::make_mut(&mut extra);
         for (from, to) in pairs {
             let rows = if from == to { &mut *entry_points } else { links.entry(from).or_default() };
             if !rows.contains(&to) {
@@ -129,12 +129,12 @@ impl Graph {
         fence(Ordering::Release);
     }
 
-    pub(super) fn extra(&self) -> Arc<Extra> {
+    pub(super) fn extra(&self) -> Arc<RepairLinks> {
         self.extra.read().clone()
     }
 
     /// Returns the best rows; `None` if the walk rejected too many.
-    pub(super) fn search(&self, walk: &Walk<'_>) -> Option<Best> {
+    pub(super) fn search(&self, walk: &Walk<'_>) -> Option<BestRows> {
         let mut unlinked = self.upper.read().unlinked.clone();
         // Read after `unlinked`: a row is in either until links lead to it.
         let extra = self.extra();
@@ -148,13 +148,13 @@ impl Graph {
     }
 
     /// The permanent entry points.
-    fn entries(&self, walk: &Walk<'_>, extra: &Extra) -> Vec<usize> {
+    fn entries(&self, walk: &Walk<'_>, extra: &RepairLinks) -> Vec<usize> {
         let upper = self.upper.read();
         let entry = upper.entry.filter(|row| *row < walk.view.len()).map(|entry| upper.descend(walk, entry));
         entry.into_iter().chain(extra.entry_points.iter().map(|row| *row as usize)).collect()
     }
 
-    /// `None` if a search for a row's own embedding finds the row, or only rows that are equally near. Otherwise the [`Extra::pairs`] that
+    /// `None` if a search for a row's own embedding finds the row, or only rows that are equally near. Otherwise the [`RepairLinks::pairs`] that
     /// are missing: links from the nearest rows that it finds, or an entry point if later searches might not visit these.
     pub(super) fn missing(&self, view: &View, row: usize, kept: usize) -> Option<Vec<(u32, u32)>> {
         const LINKS: usize = 3;
@@ -227,7 +227,7 @@ impl Graph {
     }
 }
 
-impl Upper {
+impl UpperLevels {
     /// Descends greedily through the upper levels, and returns the row at which the search of the ground level begins.
     fn descend(&self, walk: &Walk<'_>, entry: usize) -> usize {
         let mut best = walk.estimate(entry);

@@ -48,20 +48,20 @@ use rows::Layout;
 
 /// Precision of embeddings in the index. The caller keeps the exact embeddings and ranks hits by them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-pub enum Storage {
+pub enum Precision {
     /// The same as f16: hits are ranked by the exact embeddings, so more precision would find nothing more.
     F32,
-    /// 2 bytes per dimension. Searches walk the graph by the first byte, and rank by both.
+    /// 2 bytes per dimension, as scaled 16-bit integers. Searches walk the graph by the first byte, and rank by both.
     #[default]
     F16,
     /// 1 byte per dimension: the least memory, but searches rank more candidates by the exact embeddings.
     I8,
 }
 
-impl Storage {
+impl Precision {
     /// Number of candidates to return beyond `k`. Their scores are rounded, so that some of the exact `k` best may rank below `k`.
     /// `kept`: what the search keeps anyway.
-    fn spare(self, k: usize, kept: usize) -> usize {
+    fn extra_candidates(self, k: usize, kept: usize) -> usize {
         match self {
             Self::F32 | Self::F16 => (k / 4).clamp(8, 64),
             // Eight bits cannot order candidates with similar scores. More of them cost little: the caller reads only the exact
@@ -77,7 +77,7 @@ pub struct IndexConfig {
     /// Numbers per embedding, at least 1.
     pub dimension: usize,
     /// Bytes for each number.
-    pub storage: Storage,
+    pub precision: Precision,
     /// HNSW's M: links per node and level (twice that on the ground level).
     pub connectivity: usize,
     /// HNSW's efConstruction: how many candidates an insert looks at.
@@ -102,7 +102,7 @@ impl IndexConfig {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             dimension,
-            storage: Storage::default(),
+            precision: Precision::default(),
             connectivity: 16,
             expansion_add: 128,
             expansion_search: DEFAULT_EXPANSION_SEARCH,
@@ -112,14 +112,14 @@ impl IndexConfig {
     }
 
     fn layout(&self) -> Layout {
-        let (dimension, low) = (self.dimension, self.storage != Storage::I8);
+        let (dimension, low) = (self.dimension, self.precision != Precision::I8);
         // HNSW links twice as many on the ground level.
         Layout { dimension, low, links: 2 * self.connectivity }
     }
 
     /// Number of candidates that a graph search keeps (HNSW's ef): the configured one times `accuracy`. If this index holds only the
     /// random share `part` (0 to 1) of the vectors that are searched, that share is enough, plus three standard deviations.
-    fn kept(&self, part: f64, accuracy: f32) -> usize {
+    fn effective_ef(&self, part: f64, accuracy: f32) -> usize {
         const DEVIATIONS: f64 = 3.0;
         let all = (self.expansion_search as f64 * f64::from(accuracy)).clamp(1.0, MOST_KEPT);
         let here = all * part.clamp(0.0, 1.0);

@@ -73,14 +73,14 @@ pub struct LiveIndex {
     generation: RwLock<Arc<IndexGeneration>>,
     /// Number of removals. A search compares it to notice removals while it ran.
     removals: AtomicU64,
-    checked: Mutex<Checked>,
+    checked: Mutex<VerifyProgress>,
     /// Held while the graph is extended, exported or replaced.
     worker: Mutex<()>,
 }
 
 /// Progress of [`LiveIndex::verify`].
 #[derive(Debug, Clone, Copy, Default)]
-struct Checked {
+struct VerifyProgress {
     /// The next row to check.
     next: usize,
     /// Size of the graph at the start of the last complete pass.
@@ -93,7 +93,7 @@ impl LiveIndex {
     /// An empty index.
     pub fn new(config: IndexConfig) -> Result<Self, IndexError> {
         let generation = IndexGeneration::new(&config)?;
-        Ok(Self::over(config, generation, 0))
+        Ok(Self::with_generation(config, generation, 0))
     }
 
     /// Restores an [`Export`]. `removed`: keys that were removed since; those above its watermark are ignored. The caller inserts the
@@ -105,15 +105,15 @@ impl LiveIndex {
     ) -> Result<Self, IndexError> {
         let (generation, passed) = checkpoint::read(export, &config)?;
         removed.into_iter().for_each(|key| generation.rows.remove(key));
-        Ok(Self::over(config, generation, passed))
+        Ok(Self::with_generation(config, generation, passed))
     }
 
-    fn over(config: IndexConfig, generation: IndexGeneration, passed: usize) -> Self {
+    fn with_generation(config: IndexConfig, generation: IndexGeneration, passed: usize) -> Self {
         Self {
             config,
             generation: RwLock::new(Arc::new(generation)),
             removals: AtomicU64::new(0),
-            checked: Mutex::new(Checked { passed, ..Checked::default() }),
+            checked: Mutex::new(VerifyProgress { passed, ..VerifyProgress::default() }),
             worker: Mutex::new(()),
         }
     }
@@ -160,8 +160,8 @@ impl LiveIndex {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let kept = self.config.kept(part, accuracy);
-        let size = SearchSize { kept, wanted: k.saturating_add(self.config.storage.spare(k, kept)) };
+        let kept = self.config.effective_ef(part, accuracy);
+        let size = SearchSize { kept, wanted: k.saturating_add(self.config.precision.extra_candidates(k, kept)) };
         let generation = self.current();
         let mut seen = generation.rows.view().len();
         let mut removals = self.removals.load(Ordering::Acquire);
@@ -204,14 +204,14 @@ impl LiveIndex {
         let (from, end) = (checked.next, (checked.next + max).min(checked.begun));
         let view = generation.rows.view();
         let nodes = nodes(&view, from..end);
-        let work = activity::Work::begin(self.config.threads);
+        let work = activity::ThrottleGuard::begin(self.config.threads);
         let lost = generation.ensure_reachable(&view, &nodes, work.threads)?;
         if lost > 0 {
             tracing::debug!(lost, "rows of a graph were unreachable and got new links");
         }
         checked.next = end;
         if end == checked.begun {
-            *checked = Checked { passed: checked.begun, ..Checked::default() };
+            *checked = VerifyProgress { passed: checked.begun, ..VerifyProgress::default() };
         }
         Ok(end - from)
     }
@@ -272,7 +272,7 @@ impl LiveIndex {
         let removed = sources.iter().enumerate().filter(|(_, source)| view.is_removed(**source));
         let keys: Vec<u64> = removed.map(|(row, _)| new.rows.view().key(row)).collect();
         keys.into_iter().for_each(|key| new.rows.remove(key));
-        *self.checked.lock() = Checked::default();
+        *self.checked.lock() = VerifyProgress::default();
         *generation = Arc::new(new);
         Ok(true)
     }

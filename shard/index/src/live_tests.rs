@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::*;
 use crate::graph::QUICK;
-use crate::{Storage, dot};
+use crate::{Precision, dot};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
@@ -28,9 +28,9 @@ fn first(index: &LiveIndex, query: &[f32]) -> Option<u64> {
 #[test]
 fn a_part_of_the_vectors_needs_fewer_candidates() {
     let config = IndexConfig { expansion_search: 128, ..IndexConfig::new(DIMENSION) };
-    assert_eq!([1.0, 1.0 / 3.0, 0.01].map(|part| config.kept(part, 1.0)), [128, 59, QUICK]);
-    assert_eq!([0.0, 0.5, 4.0, 1e9].map(|accuracy| config.kept(1.0, accuracy)), [1, 64, 512, 100_000]);
-    assert_eq!(IndexConfig { expansion_search: 16, ..config }.kept(0.1, 1.0), 16);
+    assert_eq!([1.0, 1.0 / 3.0, 0.01].map(|part| config.effective_ef(part, 1.0)), [128, 59, QUICK]);
+    assert_eq!([0.0, 0.5, 4.0, 1e9].map(|accuracy| config.effective_ef(1.0, accuracy)), [1, 64, 512, 100_000]);
+    assert_eq!(IndexConfig { expansion_search: 16, ..config }.effective_ef(0.1, 1.0), 16);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_checkpoint_restores_the_whole_graph() {
         let cut = LiveIndex::restore(config.clone(), &export.bytes[..cut], []);
         assert!(matches!(cut, Err(IndexError::Checkpoint(_))));
     }
-    let other = LiveIndex::restore(IndexConfig { storage: Storage::I8, ..config }, export.bytes.as_slice(), []);
+    let other = LiveIndex::restore(IndexConfig { precision: Precision::I8, ..config }, export.bytes.as_slice(), []);
     assert!(matches!(other, Err(IndexError::Checkpoint(_))));
 }
 

@@ -1,4 +1,4 @@
-//! Quantisation of embeddings, and scores of quantised rows.
+//! The distance between embeddings, which is their inner product, and the quantisation of the rows that it compares.
 //!
 //! Each number is stored in 16 bits, scaled so that the largest one of its embedding just fits. High and low bytes are stored apart:
 //! searches choose rows by the high bytes alone, and rank the chosen ones by both.

@@ -32,12 +32,12 @@ impl Scored {
 }
 
 /// The best of all offered rows.
-pub(super) struct Best {
+pub(super) struct BestRows {
     most: usize,
     heap: BinaryHeap<Reverse<Scored>>,
 }
 
-impl Best {
+impl BestRows {
     /// Keeps up to `most`.
     pub(super) fn new(most: usize) -> Self {
         Self { most, heap: BinaryHeap::with_capacity(most.min(1024) + 1) }
@@ -123,8 +123,8 @@ impl Walk<'_> {
         extra_links: &HashMap<u32, Vec<u32>>,
         entries: Vec<usize>,
         mut more: impl FnMut() -> Option<Vec<usize>>,
-    ) -> Option<Best> {
-        let (mut visited, mut best, mut rejected) = (Visited::new(self.view.len()), Best::new(self.kept), 0);
+    ) -> Option<BestRows> {
+        let (mut visited, mut best, mut rejected) = (Visited::new(self.view.len()), BestRows::new(self.kept), 0);
         let mut candidates = BinaryHeap::with_capacity(4 * self.kept.min(1024));
         let mut near = Vec::with_capacity(64);
         let begin_at = |rows: Vec<usize>, visited: &mut Visited, near: &mut Vec<usize>| {
@@ -179,7 +179,7 @@ mod tests {
             assert_eq!((scored.row(), scored.score()), (77, score));
             assert!(Scored::new(1, score) > Scored::new(2, score));
         }
-        let mut best = Best::new(2);
+        let mut best = BestRows::new(2);
         [0.1, 0.9, 0.5, 0.7].into_iter().enumerate().for_each(|(row, score)| best.offer(Scored::new(row, score)));
         assert!(best.wants(Scored::new(0, 0.8)) && !best.wants(Scored::new(0, 0.6)));
         let mut rows: Vec<_> = best.into_rows().collect();

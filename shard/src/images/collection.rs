@@ -13,7 +13,7 @@ use super::record_cache::RecordCache;
 use crate::disk_space::DiskSpace;
 use crate::group::state_machine::StateError;
 use omma_index::attributes::AttributeIndex;
-use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, LiveIndex, Storage};
+use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, LiveIndex, Precision};
 
 /// Default size of the cache of recently read records, in bytes.
 const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
@@ -22,7 +22,7 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 #[derive(Debug, Clone)]
 pub struct ImagesConfig {
     /// Precision of the vectors in the index; `None`: the default. Records keep f32, which ranks the hits.
-    pub storage: Option<Storage>,
+    pub precision: Option<Precision>,
     /// Threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
     /// Candidates that a search of a graph keeps: see [`omma_index::IndexConfig`].
@@ -38,23 +38,23 @@ pub struct ImagesConfig {
 impl Default for ImagesConfig {
     fn default() -> Self {
         let index_threads = std::thread::available_parallelism().map_or(2, usize::from) + 1;
-        let (storage, expansion_search, exact_below) = (None, DEFAULT_EXPANSION_SEARCH, DEFAULT_EXACT_BELOW);
+        let (precision, expansion_search, exact_below) = (None, DEFAULT_EXPANSION_SEARCH, DEFAULT_EXACT_BELOW);
         let (disk_space, record_cache) = (DiskSpace::unchecked(), RecordCache::new(DEFAULT_RECORD_CACHE_BYTES));
-        Self { storage, index_threads, expansion_search, exact_below, disk_space, record_cache }
+        Self { precision, index_threads, expansion_search, exact_below, disk_space, record_cache }
     }
 }
 
 impl ImagesConfig {
     /// The configuration of a collection's index.
     pub(super) fn index(&self, stored: &StoredCollection) -> IndexConfig {
-        let storage = match stored.quantization() {
-            Quantization::Unspecified => self.storage.unwrap_or_default(),
-            Quantization::F32 => Storage::F32,
-            Quantization::F16 => Storage::F16,
-            Quantization::I8 => Storage::I8,
+        let precision = match stored.quantization() {
+            Quantization::Unspecified => self.precision.unwrap_or_default(),
+            Quantization::F32 => Precision::F32,
+            Quantization::F16 => Precision::F16,
+            Quantization::I8 => Precision::I8,
         };
         let Self { index_threads: threads, expansion_search, exact_below, .. } = *self;
-        IndexConfig { storage, threads, expansion_search, exact_below, ..IndexConfig::new(stored.dimension as usize) }
+        IndexConfig { precision, threads, expansion_search, exact_below, ..IndexConfig::new(stored.dimension as usize) }
     }
 }
 

@@ -23,7 +23,7 @@ use super::contents::Contents;
 use super::{ImageFields, ImageQuery, ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
 use crate::store::Store;
-use omma_index::{Storage, dot};
+use omma_index::{Precision, dot};
 
 pub(super) const DIMENSION: usize = 16;
 pub(super) const UID: u64 = 7;
@@ -37,7 +37,7 @@ pub(super) fn seed() -> u64 {
 
 pub(super) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let config = ImagesConfig { storage: Some(Storage::F16), index_threads: 2, ..ImagesConfig::default() };
+    let config = ImagesConfig { precision: Some(Precision::F16), index_threads: 2, ..ImagesConfig::default() };
     ImageState::open(store, 1, &config).unwrap()
 }
 
