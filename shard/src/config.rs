@@ -63,7 +63,7 @@ pub struct ShardArgs {
     /// Largest log of one replica, in MiB, whatever the number of entries; a quarter of this when the disk is nearly full.
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub keep_logs_mib: u64,
-    /// Precision of the vectors in the index, for collections that do not set it: f16 (2 bytes per dimension, the default), or i8
+    /// Precision of the vectors in the index, for collections that do not set it: f16 (16-bit integers, the default), or i8
     /// (1 byte: less memory, but each search reads more embeddings). Hits are always ranked by the exact f32 embeddings. A
     /// change rebuilds the graphs.
     #[arg(long)]
@@ -142,8 +142,8 @@ pub struct EncoderArgs {
     /// Most pictures that may wait for the encoder. More are refused.
     #[arg(long, default_value_t = EncoderConfig::default().queue, value_name = "PICTURES")]
     pub max_encoder_queue: usize,
-    /// Refuse a query's picture at once if it would wait longer than this for the encoder, in milliseconds. The limit falls
-    /// to a fifth for a client whose queries have been waiting without a pause for this long.
+    /// Refuse a query's picture at once if it would wait longer than this for the encoder, in milliseconds. Under sustained
+    /// overload by one client, that client's limit drops to a fifth.
     #[arg(long, default_value_t = EncoderConfig::default().urgent_wait.as_millis() as u64, value_name = "MILLISECONDS")]
     pub max_encoder_wait_millis: u64,
     /// Model sessions that run at once; chosen to suit the device if left out.

@@ -12,7 +12,7 @@ pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
 }
 
 /// Encodes `payload` as a stored value.
-pub(crate) fn seal(payload: &[u8]) -> Vec<u8> {
+pub(crate) fn with_checksum(payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + payload.len() + CRC_BYTES);
     out.push(FORMAT);
     out.extend_from_slice(payload);
@@ -21,7 +21,7 @@ pub(crate) fn seal(payload: &[u8]) -> Vec<u8> {
 }
 
 /// Encodes `message` as a stored value.
-pub(crate) fn seal_message(message: &impl Message) -> Vec<u8> {
+pub(crate) fn message_with_checksum(message: &impl Message) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + message.encoded_len() + CRC_BYTES);
     out.push(FORMAT);
     message.encode_raw(&mut out);
@@ -66,7 +66,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_flipped_bit_is_noticed(payload in prop::collection::vec(any::<u8>(), 0..64), at: prop::sample::Index, bit in 0u8..8) {
-            let mut sealed = seal(&payload);
+            let mut sealed = with_checksum(&payload);
             prop_assert_eq!(open("x", &sealed).unwrap(), &payload[..]);
             let at = at.index(sealed.len());
             sealed[at] ^= 1 << bit;

@@ -49,7 +49,7 @@ impl ShardApi {
         let (shard, target) = self.shard(request.target)?;
         self.node.check_can_store(&shard, target.collection_uid)?;
         if request.records.len() > RECORDS_PER_COMMAND {
-            return Err(ApiError::field("records", format!("are more than {RECORDS_PER_COMMAND}")));
+            return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
         let (mut records, put_micros) = (request.records, self.put_micros());
         if put_micros == 0 {

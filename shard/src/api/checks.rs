@@ -6,7 +6,7 @@ use super::ApiResult;
 use super::metadata::cluster_forming;
 use crate::group::GroupState;
 use crate::metrics::REFUSED;
-use crate::node::{Node, Shard};
+use crate::node::{LocalReplica, Node};
 
 /// Refuses requests for another cluster. A coordinator sends them if a new cluster has replaced the one that it knows, and
 /// both use the same ids for groups and collections. A node that lost its data is in no cluster until it has joined again;
@@ -27,7 +27,7 @@ pub(super) fn check_cluster(requested: &str, own: &str) -> ApiResult<()> {
 
 impl Node {
     /// Refuses images at once if this node does not lead, disk space is low, or too many images are unindexed.
-    pub(super) fn check_can_store(&self, shard: &Shard, uid: u64) -> ApiResult<()> {
+    pub(super) fn check_can_store(&self, shard: &LocalReplica, uid: u64) -> ApiResult<()> {
         // A follower cannot propose either, but would encode the pictures first.
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;

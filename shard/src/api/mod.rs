@@ -38,7 +38,7 @@ use tower::{BoxError, service_fn};
 use self::checks::check_cluster;
 use self::search::ResponseBudget;
 use crate::group::{GroupError, RaftApi};
-use crate::node::{Node, Shard, blocking};
+use crate::node::{LocalReplica, Node, blocking};
 
 /// Most calls of one connection that its peer cancelled before this node has read them. With more, h2 closes the connection
 /// and all its calls. A node that was stopped for a second finds many. h2's default, 20, protects servers from hostile
@@ -125,15 +125,15 @@ impl ShardService for ShardApi {
     }
 
     async fn get_images(&self, request: Request<GetImagesRequest>) -> RpcResult<GetImagesResponse> {
-        self.read(request, "get_images", Self::get).await
+        self.call_with_budget(request, "get_images", Self::get).await
     }
 
     async fn search_group(&self, request: Request<SearchGroupRequest>) -> RpcResult<SearchGroupResponse> {
-        self.read(request, "search_group", Self::search).await
+        self.call_with_budget(request, "search_group", Self::search).await
     }
 
     async fn encode_picture(&self, request: Request<EncodePictureRequest>) -> RpcResult<EncodePictureResponse> {
-        self.call(request, "encode_picture", Self::encode).await
+        self.call(request, "encode_picture", Self::encode_query_picture).await
     }
 
     async fn encode_text(&self, request: Request<EncodeTextRequest>) -> RpcResult<EncodeTextResponse> {
@@ -141,7 +141,7 @@ impl ShardService for ShardApi {
     }
 
     async fn list_group(&self, request: Request<ListGroupRequest>) -> RpcResult<ListGroupResponse> {
-        self.read(request, "list_group", Self::list).await
+        self.call_with_budget(request, "list_group", Self::list).await
     }
 
     async fn count_group(&self, request: Request<CountGroupRequest>) -> RpcResult<CountGroupResponse> {
@@ -200,7 +200,7 @@ impl ShardApi {
 
     /// Like `call`, for answers that may be large. The server's outermost layer keeps their memory reserved until they
     /// are sent.
-    async fn read<'a, M, T, F>(
+    async fn call_with_budget<'a, M, T, F>(
         &'a self,
         request: Request<M>,
         name: &'static str,
@@ -216,7 +216,7 @@ impl ShardApi {
     }
 
     /// This node's replica of the group that a request is for.
-    fn shard(&self, target: Option<Target>) -> ApiResult<(Shard, Target)> {
+    fn shard(&self, target: Option<Target>) -> ApiResult<(LocalReplica, Target)> {
         let target = target.ok_or_else(|| errors::missing("target"))?;
         check_cluster(&target.cluster_id, &self.node.metadata.current().cluster_id)?;
         let shard = self.node.shard(target.group_id).ok_or_else(|| errors::unknown_group(target.group_id))?;

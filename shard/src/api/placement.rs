@@ -12,9 +12,9 @@ use tonic::{Request, Response};
 
 use super::{ApiResult, RpcResult, errors};
 use crate::group::Barrier;
-use crate::node::{Node, Shard, blocking};
+use crate::node::{LocalReplica, Node, blocking};
 
-fn shard(node: &Node, group: GroupId) -> ApiResult<Shard> {
+fn shard(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
     node.shard(group).ok_or_else(|| errors::unknown_group(group))
 }
 

@@ -23,7 +23,7 @@ use crate::images::recall::AnsweredQuery;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ImageQuery, ImageState, colours};
 use crate::metrics::{REFUSED, SEARCH_SECONDS};
-use crate::node::{Node, Shard, blocking};
+use crate::node::{LocalReplica, Node, blocking};
 use crate::store::StoreError;
 use omma_encoder::{Flow, TextEmbedding};
 
@@ -39,7 +39,7 @@ struct GroupSearch {
 }
 
 impl ShardApi {
-    pub(super) async fn encode(
+    pub(super) async fn encode_query_picture(
         &self,
         request: EncodePictureRequest,
         deadline: Deadline,
@@ -207,7 +207,7 @@ pub(super) fn check_deadline(deadline: Deadline) -> ApiResult<()> {
 /// Waits until the replica's state is as fresh as the read requires, and includes the slot changes in the sender's
 /// cluster map.
 pub(super) async fn wait_until_fresh(
-    shard: &Shard,
+    shard: &LocalReplica,
     target: &Target,
     consistency: i32,
     min_applied_index: u64,

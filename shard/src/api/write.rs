@@ -20,7 +20,7 @@ use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
 use crate::metadata::rules::ALIASES_AND_TIMES;
 use crate::metrics::REFUSED;
-use crate::node::{Node, Shard, blocking};
+use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
 
 /// Most pictures of one request that wait for the encoder at once. The limit leaves room for other requests.
@@ -31,7 +31,7 @@ impl ShardApi {
         let (shard, target) = self.shard(request.target)?;
         self.node.check_can_store(&shard, target.collection_uid)?;
         if request.images.len() > RECORDS_PER_COMMAND {
-            return Err(ApiError::field("images", format!("are more than {RECORDS_PER_COMMAND}")));
+            return Err(ApiError::field("images", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
         let ids: Vec<String> = request.images.iter().map(|i| i.id.clone()).collect();
         if !shard.state.may_write(&ids) {
@@ -39,8 +39,8 @@ impl ShardApi {
         }
         let flow = Flow { client: request.client, urgent: false };
         let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
-        let prepare = Prepare { node: &self.node, state: &shard.state, target: &target, flow, deadline };
-        let prepared = prepare.records(request.images).await?;
+        let builder = RecordBuilder { node: &self.node, state: &shard.state, target: &target, flow, deadline };
+        let prepared = builder.records(request.images).await?;
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
         }
@@ -90,7 +90,7 @@ impl ShardApi {
     }
 }
 
-impl Shard {
+impl LocalReplica {
     /// Proposes a command on the images of a collection. Returns its outcome and its log index.
     pub(crate) async fn propose(
         &self,
@@ -109,7 +109,7 @@ impl Shard {
 }
 
 /// Prepares the records of one put.
-struct Prepare<'a> {
+struct RecordBuilder<'a> {
     node: &'a Node,
     state: &'a ImageState,
     target: &'a Target,
@@ -117,7 +117,7 @@ struct Prepare<'a> {
     deadline: Deadline,
 }
 
-impl Prepare<'_> {
+impl RecordBuilder<'_> {
     /// The record of each image, or its permanent error. A temporary error fails the whole call, so that the client can retry
     /// it.
     async fn records(&self, images: Vec<NewImage>) -> ApiResult<Vec<ApiResult<PutRecord>>> {

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use omma_proto::internal::v1 as proto;
 use prost::Message;
 
-use super::log_record::{RecordKind, seal, unseal};
+use super::log_record::{RecordKind, decode_record, encode_record};
 use super::wire;
 
 /// Checks that a message can be written and read again. `None`: the bytes are no valid message.
@@ -52,10 +52,10 @@ pub fn raft(bytes: &[u8]) {
 
 /// Reads a log record: as it is, and with a valid header in front.
 fn record(bytes: &[u8]) -> Option<()> {
-    let _ = unseal::<proto::RaftVote>(1, RecordKind::Vote, 0, bytes);
+    let _ = decode_record::<proto::RaftVote>(1, RecordKind::Vote, 0, bytes);
     let entry = proto::RaftEntry::decode(bytes).ok()?;
-    let sealed = seal(1, RecordKind::Entry, 7, &entry);
-    let opened = unseal::<proto::RaftEntry>(1, RecordKind::Entry, 7, &sealed);
+    let encoded = encode_record(1, RecordKind::Entry, 7, &entry);
+    let opened = decode_record::<proto::RaftEntry>(1, RecordKind::Entry, 7, &encoded);
     assert!(opened.as_ref() == Ok(&entry), "{entry:?} became {opened:?}");
     wire::read_entry(entry).ok().map(drop)
 }

@@ -8,7 +8,7 @@ use super::damage::Damage;
 use super::entry_cache::EntryCache;
 use super::error::GroupError;
 use super::log_db::LogDb;
-use super::log_record::{RecordKind, damaged, unseal};
+use super::log_record::{RecordKind, damaged, decode_record};
 use super::types::{LogId, Vote};
 use super::wire;
 
@@ -79,5 +79,5 @@ impl LoadedLog {
 }
 
 fn metadata<M: Message + Default>(db: &LogDb, group: GroupId, kind: RecordKind) -> Result<Option<M>, Damage> {
-    db.log.index().group_metadata(group, kind as u8).map(|record| unseal(group, kind, 0, record)).transpose()
+    db.log.index().group_metadata(group, kind as u8).map(|record| decode_record(group, kind, 0, record)).transpose()
 }

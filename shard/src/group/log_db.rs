@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::damage::{Damage, DamageRegistry};
 use super::error::GroupError;
-use super::log_record::{RecordKind, damaged, unseal};
+use super::log_record::{RecordKind, damaged, decode_record};
 use super::log_writer::{self, Job};
 use super::types::Entry;
 use super::wire;
@@ -85,7 +85,7 @@ impl LogDb {
 }
 
 fn read_entry(group: GroupId, index: u64, record: &[u8]) -> Result<Entry, Damage> {
-    let entry: proto::RaftEntry = unseal(group, RecordKind::Entry, index, record)?;
+    let entry: proto::RaftEntry = decode_record(group, RecordKind::Entry, index, record)?;
     let entry = wire::read_entry(entry).map_err(|e| damaged(group, RecordKind::Entry, index, e))?;
     match entry.log_id.index == index {
         true => Ok(entry),

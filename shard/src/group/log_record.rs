@@ -41,7 +41,7 @@ pub(super) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl
 }
 
 /// Encodes `message` as the record of `group`, `kind` and `index`.
-pub(super) fn seal(group: GroupId, kind: RecordKind, index: u64, message: &impl Message) -> Vec<u8> {
+pub(super) fn encode_record(group: GroupId, kind: RecordKind, index: u64, message: &impl Message) -> Vec<u8> {
     let mut record = Vec::with_capacity(HEADER_BYTES + message.encoded_len());
     record.push(FORMAT);
     record.extend_from_slice(&[0; 4]);
@@ -53,7 +53,7 @@ pub(super) fn seal(group: GroupId, kind: RecordKind, index: u64, message: &impl 
 }
 
 /// Decodes the message in `record`, which was stored under `group`, `kind` and `index`.
-pub(super) fn unseal<M: Message + Default>(
+pub(super) fn decode_record<M: Message + Default>(
     group: GroupId,
     kind: RecordKind,
     index: u64,
@@ -88,22 +88,22 @@ mod tests {
     #[test]
     fn damaged_and_misplaced_records_are_refused() {
         let vote = RaftVote { term: 3, node_id: 9, committed: true };
-        let record = seal(7, RecordKind::Vote, 0, &vote);
-        assert_eq!(unseal::<RaftVote>(7, RecordKind::Vote, 0, &record).unwrap(), vote);
-        assert!(unseal::<RaftVote>(8, RecordKind::Vote, 0, &record).is_err());
+        let record = encode_record(7, RecordKind::Vote, 0, &vote);
+        assert_eq!(decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record).unwrap(), vote);
+        assert!(decode_record::<RaftVote>(8, RecordKind::Vote, 0, &record).is_err());
         for at in 0..record.len() {
             let mut broken = record.clone();
             broken[at] ^= 0x10;
-            let damage = unseal::<RaftVote>(7, RecordKind::Vote, 0, &broken).unwrap_err();
+            let damage = decode_record::<RaftVote>(7, RecordKind::Vote, 0, &broken).unwrap_err();
             assert!(damage.vote_lost && damage.reason.contains("the log of group 7 is damaged at vote"), "{damage}");
         }
-        assert!(unseal::<RaftVote>(7, RecordKind::Vote, 0, &record[..4]).is_err());
+        assert!(decode_record::<RaftVote>(7, RecordKind::Vote, 0, &record[..4]).is_err());
     }
 
     /// The checksum of an existing log's records must stay the same.
     #[test]
     fn the_stored_format_does_not_change() {
-        let record = seal(7, RecordKind::Entry, 258, &RaftVote { term: 3, node_id: 9, committed: true });
+        let record = encode_record(7, RecordKind::Entry, 258, &RaftVote { term: 3, node_id: 9, committed: true });
         assert_eq!(record, [1, 182, 118, 158, 108, 8, 3, 16, 9, 24, 1]);
     }
 }

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use super::error::GroupError;
 use super::loaded_log::LoadedLog;
 use super::log_db::LogDb;
-use super::log_record::{RecordKind, seal};
+use super::log_record::{RecordKind, encode_record};
 use super::log_writer::{Job, WriteOperation};
 use super::proposal_trace::ProposalTrace;
 use super::types::{Config, Entry, LogId, Vote};
@@ -66,7 +66,7 @@ impl LogStore {
 
     /// Sets or removes a record of the group that is not an entry.
     fn metadata_change(&self, kind: RecordKind, message: Option<impl Message>) -> Change {
-        let value = message.map(|message| seal(self.group, kind, 0, &message));
+        let value = message.map(|message| encode_record(self.group, kind, 0, &message));
         Change::GroupMetadata { group: self.group, kind: kind as u8, value: value.unwrap_or_default() }
     }
 
@@ -236,11 +236,11 @@ impl RaftLogStorage<Config> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let sealed = entries.iter().map(|entry| {
+        let encoded = entries.iter().map(|entry| {
             let (group, index) = (self.group, entry.log_id.index);
-            Change::Entry { group, index, value: seal(group, RecordKind::Entry, index, &wire::entry(entry)) }
+            Change::Entry { group, index, value: encode_record(group, RecordKind::Entry, index, &wire::entry(entry)) }
         });
-        let mut changes: Vec<_> = sealed.collect();
+        let mut changes: Vec<_> = encoded.collect();
         let traces = entries.iter().filter_map(recorded).collect();
         let permit = self.permit().await?;
         let number = {

@@ -40,11 +40,11 @@ impl BackupSnapshots {
 impl ImageState {
     /// Takes a backup snapshot of a collection. The caller adds the node id.
     pub fn backup_snapshot(&self, uid: u64) -> Result<BeginGroupBackupResponse, StateError> {
-        let contents = self.contents();
+        let data = self.data();
         // Stops apply, so that index, count and records match.
-        let _apply_lock = contents.apply_lock.lock();
-        contents.collections.to_read(uid)?;
-        let image_count = contents.collections.stored(uid).map_or(0, |stored| stored.image_count);
+        let _apply_lock = data.apply_lock.lock();
+        data.collections.to_read(uid)?;
+        let image_count = data.collections.stored(uid).map_or(0, |stored| stored.image_count);
         self.inner.backup_snapshots.drop_idle();
         let mut open = self.inner.backup_snapshots.0.lock();
         // One collection gets at most half of the free snapshots, so that others can get one.
@@ -53,8 +53,8 @@ impl ImageState {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let backup_id = rand::random_range(1..u64::MAX);
-        open.insert(backup_id, OpenSnapshot { uid, table: contents.table.view(), last_used: Instant::now() });
-        Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index: contents.applied(), image_count })
+        open.insert(backup_id, OpenSnapshot { uid, table: data.table.view(), last_used: Instant::now() });
+        Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index: data.applied(), image_count })
     }
 
     /// Reads records with keys after `after`, in the order of the keys: about `budget` bytes, but at least one record
@@ -66,7 +66,7 @@ impl ImageState {
         after: RecordKey,
         budget: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
-        self.contents().collections.to_read(uid)?;
+        self.data().collections.to_read(uid)?;
         let table = {
             let mut open = self.inner.backup_snapshots.0.lock();
             let snapshot = open.get_mut(&id).filter(|open| open.uid == uid).ok_or(StateError::BackupExpired)?;

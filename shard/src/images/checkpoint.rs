@@ -12,7 +12,7 @@ use omma_proto::internal::v1::CheckpointManifest;
 
 use super::graph_files::{self, PartReader};
 use super::keys::RecordKey;
-use crate::format::{open_message, seal_message};
+use crate::format::{message_with_checksum, open_message};
 use crate::group::state_machine::StateError;
 use crate::store::{Store, StoreError};
 use omma_index::Export;
@@ -84,7 +84,7 @@ pub(super) fn write(
         files: Some(files),
     };
     let files = graph_files::write(&path.join(FILES), &[&export.bytes, attributes]);
-    if let Err(error) = files.and_then(|files| write_durably(&path, &seal_message(&manifest(files)))) {
+    if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
         // Frees the space of the incomplete checkpoint, as the disk may be full.
         drop(remove_folder(&path));
         return Err(StoreError::of(&path, error).into());

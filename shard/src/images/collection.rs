@@ -92,7 +92,7 @@ struct Entry {
 }
 
 #[derive(Default)]
-struct Known {
+struct CollectionTable {
     entries: BTreeMap<u64, Entry>,
     /// Uids of dropped collections. They are kept for ever, and nothing else of them: a write that arrives at any later time,
     /// for example from a coordinator that was paused, must not create its collection again.
@@ -103,7 +103,7 @@ struct Known {
 
 /// All collections that this group's log has ever named.
 #[derive(Default)]
-pub(super) struct Collections(RwLock<Known>);
+pub(super) struct Collections(RwLock<CollectionTable>);
 
 impl Collections {
     pub(super) fn stored(&self, uid: u64) -> Option<StoredCollection> {

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::collection::data_bytes;
-use super::contents::Contents;
 use super::keys;
-use crate::format::seal;
+use super::replica_data::ReplicaData;
+use crate::format::with_checksum;
 use crate::store::StoreError;
 
 /// A compaction needs at least this many removed bytes.
@@ -20,40 +20,39 @@ pub(super) const IDLE_TIME: Duration = Duration::from_secs(5);
 static RUNNING: AtomicBool = AtomicBool::new(false);
 
 /// Whether a compaction is due: a third of the table's bytes were removed since the last one. So an idle table takes at most
-/// one and a half times the space of its contents.
+/// one and a half times the space of its data.
 fn is_due(removed: u64, table: u64) -> bool {
     removed >= (table / 3).max(MIN_REMOVED)
 }
 
 /// Subtracts `reclaimed` from the removed bytes.
-fn subtract(contents: &Contents, reclaimed: u64) -> Result<(), StoreError> {
-    let _apply_lock = contents.apply_lock.lock();
-    let left = contents.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
-    contents.table.insert(keys::REMOVED, seal(&left.to_be_bytes()))
+fn subtract(data: &ReplicaData, reclaimed: u64) -> Result<(), StoreError> {
+    let _apply_lock = data.apply_lock.lock();
+    let left = data.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
+    data.table.insert(keys::REMOVED, with_checksum(&left.to_be_bytes()))
 }
 
 /// Starts a compaction if enough was removed, nothing is being applied, and the disk has room for the new files. Does
 /// not wait for its end. Keeps in `last_applied` the applied index, and the time of its last change.
-pub(super) fn compact_if_worthwhile(contents: &Arc<Contents>, last_applied: &mut (u64, Instant)) {
-    if last_applied.0 != contents.applied() {
-        *last_applied = (contents.applied(), Instant::now());
+pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut (u64, Instant)) {
+    if last_applied.0 != data.applied() {
+        *last_applied = (data.applied(), Instant::now());
     }
-    let (removed, bytes) = (contents.removed_bytes.load(Ordering::Relaxed), contents.table.disk_bytes());
+    let (removed, bytes) = (data.removed_bytes.load(Ordering::Relaxed), data.table.disk_bytes());
     // The store may have freed the space of some removed images already.
-    let live = || contents.collections.live_stored().iter().map(data_bytes).sum::<u64>();
+    let live = || data.collections.live_stored().iter().map(data_bytes).sum::<u64>();
     if last_applied.1.elapsed() < IDLE_TIME
         || !is_due(removed, bytes)
-        || contents.config.disk_space.check_for_file(live().max(bytes.saturating_sub(removed))).is_err()
+        || data.config.disk_space.check_for_file(live().max(bytes.saturating_sub(removed))).is_err()
         || RUNNING.swap(true, Ordering::Relaxed)
     {
         return;
     }
-    // A snapshot that is installed meanwhile replaces the contents.
-    let (table, contents) = (contents.table.clone(), Arc::downgrade(contents));
+    // A snapshot that is installed meanwhile replaces the data.
+    let (table, data) = (data.table.clone(), Arc::downgrade(data));
     let compact = move || {
         let begun = Instant::now();
-        match table.compact().and_then(|()| contents.upgrade().map_or(Ok(()), |contents| subtract(&contents, removed)))
-        {
+        match table.compact().and_then(|()| data.upgrade().map_or(Ok(()), |contents| subtract(&data, removed))) {
             Ok(()) => tracing::info!(took = ?begun.elapsed(), "reclaimed the disk space of removed images"),
             Err(error) => tracing::error!(%error, "cannot reclaim the disk space of removed images"),
         }
@@ -87,7 +86,7 @@ mod tests {
         let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
         let mut images = |count: usize| -> Vec<_> { (0..count).map(|i| (format!("i{i}"), unit(&mut rng))).collect() };
         let state = open(&dir);
-        let removed = |state: &ImageState| state.contents().removed_bytes.load(Ordering::Relaxed);
+        let removed = |state: &ImageState| state.data().removed_bytes.load(Ordering::Relaxed);
         let drop_collection = Command::Drop(DropRecords {});
         let delete = Command::Delete(DeleteRecords { ids: vec!["i9".to_owned()], keys: vec![] });
         let commands = [(put(&images(10)), 0), (put(&images(4)), 4), (delete, 1), (drop_collection, 9)];
@@ -102,11 +101,11 @@ mod tests {
         drop(state);
 
         let state = open(&dir);
-        let contents = state.contents();
-        assert_eq!(contents.removed_bytes.fetch_add(MIN_REMOVED, Ordering::Relaxed), before);
+        let data = state.data();
+        assert_eq!(data.removed_bytes.fetch_add(MIN_REMOVED, Ordering::Relaxed), before);
         until("the removed images are forgotten", || {
             // Another test may be running one.
-            compact_if_worthwhile(&contents, &mut (contents.applied(), Instant::now() - IDLE_TIME));
+            compact_if_worthwhile(&data, &mut (data.applied(), Instant::now() - IDLE_TIME));
             removed(&state) == 0
         });
     }

@@ -30,7 +30,7 @@ impl ImageState {
     ) -> Result<CountGroupResponse, StateError> {
         let all = Filter::default();
         let counts = self.read(uid, slots, |view| {
-            let removals = view.contents.removals.now();
+            let removals = view.data.removals.now();
             let only = view.only.map(|only| keys_in(view, only)).transpose()?;
             let index = view.collection.attributes.read();
             let mut selection = index.select(filter.unwrap_or(&all));
@@ -51,7 +51,7 @@ impl ImageState {
                 }
                 counts.attributes.push(AttributeCounts { attribute, values, truncated });
             }
-            Ok((counts, raced || !view.contents.removals.is_unchanged_since(removals)))
+            Ok((counts, raced || !view.data.removals.is_unchanged_since(removals)))
         });
         let none = |name: &String| AttributeCounts { attribute: name.clone(), ..AttributeCounts::default() };
         let nothing = || CountGroupResponse { image_count: 0, attributes: attributes.iter().map(none).collect() };
@@ -62,14 +62,14 @@ impl ImageState {
     /// that are replaced before it is applied.
     pub fn matching(&self, uid: u64, filter: &Filter, most: usize) -> Result<DeleteRecords, StateError> {
         let found = self.read(uid, None, |view| {
-            let slots = view.contents.slots();
+            let slots = view.data.slots();
             let selection = view.collection.attributes.read().select(filter);
             let mut found = DeleteRecords::default();
             for key in selection.keys() {
                 if found.ids.len() == most {
                     break;
                 }
-                let stored = record(&view.contents.table, uid, key)?;
+                let stored = record(&view.data.table, uid, key)?;
                 if let Some(stored) = stored.filter(|stored| slots.is_writable(slot_of(&stored.id))) {
                     found.ids.push(stored.id);
                     found.keys.push(key);
@@ -85,7 +85,7 @@ impl ImageState {
 /// Keys of the records in the slots `only`, needed while the group also holds records of other slots.
 fn keys_in(view: &CollectionView<'_>, only: &SlotSet) -> Result<HashSet<RecordKey>, StateError> {
     let mut found = HashSet::new();
-    for entry in view.contents.table.view().prefix(&keys::id(view.collection.uid, "")) {
+    for entry in view.data.table.view().prefix(&keys::id(view.collection.uid, "")) {
         let (id, key) = entry?;
         let (id, key) = keys::open_id(&id, &key)?;
         if only.contains(slot_of(&id)) {
@@ -101,7 +101,7 @@ fn value_of(view: &CollectionView<'_>, name: &str, value: CountedValue) -> Resul
         CountedValue::Known(known) => return Ok(Some(known.clone())),
         CountedValue::StringOf(key, _) => *key,
     };
-    let Some(stored) = record(&view.contents.table, view.collection.uid, key)? else { return Ok(None) };
+    let Some(stored) = record(&view.data.table, view.collection.uid, key)? else { return Ok(None) };
     let text = stored.attributes.get(name).and_then(|stored| value.text_in(stored));
     Ok(text.map(|text| AttributeValue { kind: Some(Kind::StringValue(text.to_owned())) }))
 }

@@ -32,12 +32,12 @@ impl DigestHistory {
 impl ImageState {
     /// The digests at recent indexes and the current one, oldest first.
     pub fn digest_history(&self) -> Vec<DigestMark> {
-        let contents = self.contents();
+        let data = self.data();
         // Stops apply, so that index and digest match.
-        let _apply_lock = contents.apply_lock.lock();
-        let mut digests: Vec<DigestMark> = contents.digest_history.lock().0.iter().cloned().collect();
-        let digest = digest::to_bytes(contents.collections.digest(&HashMap::new()));
-        digests.push(DigestMark { applied_index: contents.applied(), digest });
+        let _apply_lock = data.apply_lock.lock();
+        let mut digests: Vec<DigestMark> = data.digest_history.lock().0.iter().cloned().collect();
+        let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
+        digests.push(DigestMark { applied_index: data.applied(), digest });
         digests
     }
 }

@@ -47,7 +47,7 @@ impl Expiry {
 impl ImageState {
     /// Whether a collection has expired images that are not deleted yet. Fast.
     pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
-        let collection = self.contents().collections.live(uid);
+        let collection = self.data().collections.live(uid);
         collection.is_some_and(|c| c.attributes.read().has_time_until(&expiry.attribute, &expiry.until))
     }
 

@@ -9,10 +9,10 @@ use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, S
 use prost::Message;
 
 use super::command::slot_of_part;
-use super::contents::Contents;
 use super::keys::{self, RecordKey};
 use super::outcomes;
 use super::records::{put_record, records_from};
+use super::replica_data::ReplicaData;
 use super::slots::slot_set;
 use super::state::ImageState;
 use crate::format::open;
@@ -31,10 +31,10 @@ impl ImageState {
     /// Returns the changes after `cursor` in the slots that move away in `move_id`, as a command for the other group.
     /// If there are none, the batch only has a cursor, whose `until` is 0.
     pub fn export(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
-        let contents = self.contents();
-        let leaving = moving_slots(&contents, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
+        let data = self.data();
+        let leaving = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
         let batch = ImportRecords { move_id, from: Some(cursor), ..ImportRecords::default() };
-        let mut reader = ChangeReader { contents: &contents, leaving, at: cursor, uid: 0, batch, bytes: 0 };
+        let mut reader = ChangeReader { data: &data, leaving, at: cursor, uid: 0, batch, bytes: 0 };
         reader.read()?;
         let batch = ImportRecords { to: Some(reader.at), ..reader.batch };
         Ok(ExportSlotsResponse { collection_uid: reader.uid, batch: Some(batch) })
@@ -44,13 +44,13 @@ impl ImageState {
     /// starting at `key`. `None` if no collection is left. Released slots get no new images, so that one pass finds
     /// them all.
     pub fn next_purge(&self, move_id: u64, uid: u64, key: RecordKey) -> Result<Option<Purge>, StateError> {
-        let contents = self.contents();
-        let gone = moving_slots(&contents, move_id, &[SlotState::Gone])?;
-        let mut uids = contents.collections.live_stored().into_iter().map(|c| c.uid);
+        let data = self.data();
+        let gone = moving_slots(&data, move_id, &[SlotState::Gone])?;
+        let mut uids = data.collections.live_stored().into_iter().map(|c| c.uid);
         let Some(first) = uids.find(|live| *live >= uid) else { return Ok(None) };
         let mut purge = Purge { uid: first, ids: Vec::new(), next: (first + 1, 0) };
         let from = if first == uid { key } else { 0 };
-        for (scanned, entry) in records_from(&contents.table, first, from).enumerate() {
+        for (scanned, entry) in records_from(&data.table, first, from).enumerate() {
             let (key, record) = entry?;
             if scanned == MAX_SCANNED || purge.ids.len() == MAX_ENTRIES {
                 purge.next = (first, key);
@@ -65,8 +65,8 @@ impl ImageState {
 }
 
 /// The slots of a move that is in one of `states`.
-fn moving_slots(contents: &Contents, move_id: u64, states: &[SlotState]) -> Result<SlotSet, StateError> {
-    let slots = contents.slots();
+fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Result<SlotSet, StateError> {
+    let slots = data.slots();
     let current_move = slots.current_move.as_ref().filter(|m| m.move_id == move_id && states.contains(&m.state()));
     current_move.map(|m| slot_set(&m.slots)).ok_or(StateError::SlotsMoved)
 }
@@ -83,7 +83,7 @@ pub struct Purge {
 }
 
 struct ChangeReader<'a> {
-    contents: &'a Contents,
+    data: &'a ReplicaData,
     leaving: SlotSet,
     at: SlotCursor,
     /// The collection of the batch; 0 while it has no records and removals.
@@ -96,8 +96,8 @@ struct ChangeReader<'a> {
 impl ChangeReader<'_> {
     fn read(&mut self) -> Result<(), StateError> {
         // Read before the collections, so that they include everything applied up to this index.
-        let until = self.contents.applied();
-        let collections = self.contents.collections.all_stored();
+        let until = self.data.applied();
+        let collections = self.data.collections.all_stored();
         if self.at.until == 0 {
             if until <= self.at.index {
                 return Ok(());
@@ -151,7 +151,7 @@ impl ChangeReader<'_> {
 
     fn removals(&mut self, uid: u64) -> Result<bool, StateError> {
         let bound = |key| keys::removal(self.batch.move_id, uid, key);
-        for entry in self.contents.table.range(bound(self.at.key + 1)..bound(first_key(self.at.until))) {
+        for entry in self.data.table.range(bound(self.at.key + 1)..bound(first_key(self.at.until))) {
             if self.is_full() {
                 return Ok(false);
             }
@@ -167,7 +167,7 @@ impl ChangeReader<'_> {
 
     fn records(&mut self, collection: &StoredCollection) -> Result<bool, StateError> {
         let StoredCollection { uid, dimension, quantization, .. } = *collection;
-        for (scanned, entry) in records_from(&self.contents.table, uid, self.at.key + 1).enumerate() {
+        for (scanned, entry) in records_from(&self.data.table, uid, self.at.key + 1).enumerate() {
             let (key, stored) = entry?;
             if keys::index_of(key) > self.at.until {
                 break;
@@ -177,7 +177,7 @@ impl ChangeReader<'_> {
             }
             // A record that is removed at this moment is recorded as removed, or has a newer key.
             if self.leaving.contains(slot_of(&stored.id))
-                && let Some(record) = put_record(&self.contents.table, uid, key, stored)?
+                && let Some(record) = put_record(&self.data.table, uid, key, stored)?
             {
                 self.bytes += record.encoded_len();
                 (self.uid, self.batch.dimension, self.batch.quantization) = (uid, dimension, quantization);
@@ -190,7 +190,7 @@ impl ChangeReader<'_> {
 
     /// Reads stored outcomes, and returns whether the end was reached. Outcomes of one log entry stay together.
     fn outcomes(&mut self) -> Result<bool, StateError> {
-        for (scanned, stored) in outcomes::between(&self.contents.table, self.at.key, self.at.until).enumerate() {
+        for (scanned, stored) in outcomes::between(&self.data.table, self.at.key, self.at.until).enumerate() {
             let stored = stored?;
             if stored.index != self.at.key && (self.is_full() || scanned >= MAX_SCANNED) {
                 return Ok(false);

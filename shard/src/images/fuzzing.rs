@@ -9,7 +9,7 @@ use prost::Message;
 use super::digest;
 use super::records::{embeddings_from, records_from};
 use super::snapshot;
-use crate::format::{open_embedding, open_message, open_u64, seal};
+use crate::format::{open_embedding, open_message, open_u64, with_checksum};
 use crate::store::Store;
 
 const GROUP: u32 = 1;
@@ -20,8 +20,8 @@ const GROUP: u32 = 1;
 /// If they are not, or if the store fails.
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
-    let taken = snapshot::write(store, GROUP, 0, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
-    let table = super::contents::state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
+    let table = super::replica_data::state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
+    let taken = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
     if taken.is_ok() {
         for uid in 0..4 {
             records_from(&table, uid, 0).for_each(|record| drop(record.unwrap_or_else(|e| panic!("{e}"))));
@@ -35,7 +35,7 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
 /// and checksum.
 pub fn stored(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    for value in [bytes.to_owned(), seal(bytes)] {
+    for value in [bytes.to_owned(), with_checksum(bytes)] {
         match kind % 6 {
             0 => drop(message::<StoredRecord>(&value).map(|m| digest::from_bytes(&m.record_digest))),
             1 => drop(message::<StoredCollection>(&value).map(|m| digest::from_bytes(&m.digest))),

@@ -7,9 +7,9 @@ use omma_common::slot::slot_of;
 use omma_proto::v1::{AttributeValue, Image};
 
 use super::colours::COLOURS;
-use super::contents::Contents;
 use super::keys::RecordKey;
 use super::records::{ImageFields, embedding, image, key_of, record, thumbnail};
+use super::replica_data::ReplicaData;
 use super::state::ImageState;
 use crate::format::damaged;
 use crate::group::state_machine::StateError;
@@ -32,10 +32,10 @@ impl ImageState {
     /// Checks that the group serves the slots of all `ids`. Call this before a read. The returned function tells after
     /// the read whether the group has served them ever since.
     pub fn serves(&self, ids: &[String]) -> Result<impl Fn() -> bool + use<>, StateError> {
-        let (state, contents) = (self.clone(), self.contents());
-        let (version, slots) = (contents.slots_version.now(), contents.slots());
+        let (state, data) = (self.clone(), self.data());
+        let (version, slots) = (data.slots_version.now(), data.slots());
         let are_still_served =
-            move || contents.slots_version.is_unchanged_since(version) && Arc::ptr_eq(&contents, &state.contents());
+            move || data.slots_version.is_unchanged_since(version) && Arc::ptr_eq(&data, &state.data());
         let served = are_still_served() && ids.iter().all(|id| slots.is_readable(slot_of(id)));
         served.then_some(are_still_served).ok_or(StateError::SlotsMoved)
     }
@@ -43,24 +43,24 @@ impl ImageState {
     /// Whether images with these `ids` can be written now. This only avoids useless work: the decision is made when the
     /// command is applied.
     pub fn may_write(&self, ids: &[String]) -> bool {
-        let slots = self.contents().slots();
+        let slots = self.data().slots();
         ids.iter().all(|id| slots.is_writable(slot_of(id)))
     }
 
     /// The image with this id; `None` if there is none.
     pub fn get(&self, uid: u64, id: &str, parts: ImageFields) -> Result<Option<Image>, StateError> {
-        let contents = self.contents();
-        let table = contents.table.view();
-        contents.collections.to_read(uid)?;
+        let data = self.data();
+        let table = data.table.view();
+        data.collections.to_read(uid)?;
         let key = key_of(&table, uid, id)?;
-        key.map(|key| image_with_id(&contents, &table, uid, (id, key), parts)).transpose()
+        key.map(|key| image_with_id(&data, &table, uid, (id, key), parts)).transpose()
     }
 
     /// The stored data of a picture; `None` if there is no such image, or if it was put as an embedding.
     pub fn stored(&self, uid: u64, id: &str) -> Result<Option<StoredPicture>, StateError> {
-        let contents = self.contents();
-        let table = contents.table.view();
-        contents.collections.to_read(uid)?;
+        let data = self.data();
+        let table = data.table.view();
+        data.collections.to_read(uid)?;
         let Some(key) = key_of(&table, uid, id)? else { return Ok(None) };
         let (record, embedding) = (record(&table, uid, key)?, embedding(&table, uid, key)?);
         let (Some(mut record), Some(embedding)) = (record, embedding) else { return Ok(None) };
@@ -78,7 +78,7 @@ impl ImageState {
 
 /// The image to which `table` maps this id and key.
 pub(super) fn image_with_id(
-    contents: &Contents,
+    data: &ReplicaData,
     table: &TableView,
     uid: u64,
     (id, key): (&str, RecordKey),
@@ -88,6 +88,6 @@ pub(super) fn image_with_id(
         return Ok(image);
     }
     // This is no damage if the collection was deleted meanwhile: its records are removed one by one.
-    contents.collections.to_read(uid)?;
+    data.collections.to_read(uid)?;
     Err(damaged(&format!("record of image {id:?}"), "its id points to a record that does not exist"))
 }

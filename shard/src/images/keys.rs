@@ -124,8 +124,11 @@ mod tests {
 
     #[test]
     fn ids_are_read_as_they_were_written() {
-        assert_eq!(open_id(&id(7, "ä/b"), &crate::format::seal(&3u64.to_be_bytes())).unwrap(), ("ä/b".to_owned(), 3));
-        assert!(open_id(&id(7, [0xff_u8]), &crate::format::seal(&3u64.to_be_bytes())).is_err());
+        assert_eq!(
+            open_id(&id(7, "ä/b"), &crate::format::with_checksum(&3u64.to_be_bytes())).unwrap(),
+            ("ä/b".to_owned(), 3)
+        );
+        assert!(open_id(&id(7, [0xff_u8]), &crate::format::with_checksum(&3u64.to_be_bytes())).is_err());
     }
 
     #[test]

@@ -74,8 +74,8 @@ impl ImageState {
 /// Reads ids from the table until the page is full. `None` if the filter excludes too many of them.
 fn by_id(view: &CollectionView<'_>, options: &ListOptions<'_>) -> Result<Option<(Page, bool)>, StateError> {
     let uid = view.collection.uid;
-    let removals = view.contents.removals.now();
-    let table = view.contents.table.view();
+    let removals = view.data.removals.now();
+    let table = view.data.table.view();
     let selection = options.filter.map(|filter| view.collection.attributes.read().select(filter));
     let Some(ids) = ids_in_order(selection.as_ref(), &table, view, options)? else { return Ok(None) };
     let (mut page, mut bytes) = (Page::default(), 0);
@@ -84,11 +84,11 @@ fn by_id(view: &CollectionView<'_>, options: &ListOptions<'_>) -> Result<Option<
         if page.more {
             break;
         }
-        let image = image_with_id(view.contents, &table, uid, (&id, key), options.parts)?;
+        let image = image_with_id(view.data, &table, uid, (&id, key), options.parts)?;
         bytes += image.encoded_len();
         page.images.push(ListedImage { image: Some(image), sort_key: id.into() });
     }
-    let raced = selection.is_some() && !view.contents.removals.is_unchanged_since(removals);
+    let raced = selection.is_some() && !view.data.removals.is_unchanged_since(removals);
     Ok(Some((page, raced)))
 }
 
@@ -156,10 +156,10 @@ fn from_index<K: Clone>(
     next: impl Fn(&Option<K>, usize) -> Vec<(K, RecordKey)>,
     encode: impl Fn(&K) -> Bytes,
 ) -> Result<(Page, bool), StateError> {
-    let CollectionView { contents, collection, .. } = *view;
-    let removals = contents.removals.now();
+    let CollectionView { data, collection, .. } = *view;
+    let removals = data.removals.now();
     // A replaced image has another record, so it may have been seen twice or not at all.
-    let checked = |page| Ok((page, !contents.removals.is_unchanged_since(removals)));
+    let checked = |page| Ok((page, !data.removals.is_unchanged_since(removals)));
     let (mut page, mut bytes, mut after) = (Page::default(), 0, None);
     // One image more than requested, to know whether more follow.
     let asked = options.count + 1;
@@ -167,7 +167,7 @@ fn from_index<K: Clone>(
         let found = next(&after, asked);
         let is_end = found.len() < asked;
         after = found.last().map(|(sort_key, _)| sort_key.clone());
-        let table = contents.table.view();
+        let table = data.table.view();
         for (sort_key, key) in found {
             // A record that is in the index but not in the table is about to be applied.
             let Some(image) = image(&table, collection.uid, key, options.parts)? else { continue };

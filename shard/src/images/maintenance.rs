@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::collection::Collection;
 use super::compaction::IDLE_TIME;
-use super::contents::Contents;
+use super::replica_data::ReplicaData;
 use super::state::Inner;
 use super::{checkpoint, compaction, keys, outcomes};
 use crate::group::state_machine::StateError;
@@ -89,9 +89,9 @@ struct Schedule {
 /// One round over all collections. Returns whether more work can be done immediately.
 fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     state.backup_snapshots.drop_idle();
-    let contents = state.contents();
+    let data = state.data();
     let mut busy = false;
-    for collection in contents.collections.all_live() {
+    for collection in data.collections.all_live() {
         let linked = collection.index.link(BATCH_SIZE)?;
         // Once all are linked, checks whether later images have disconnected earlier ones.
         let is_busy = linked == BATCH_SIZE || collection.index.verify(BATCH_SIZE)? > 0;
@@ -99,32 +99,32 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
         attributes::compact(&collection.attributes);
         // New images are added to the graph even if this fails.
         if schedule.upkeep <= Instant::now()
-            && let Err(error) = rebuild_and_checkpoint(state, &contents, &collection, schedule, is_busy)
+            && let Err(error) = rebuild_and_checkpoint(state, &data, &collection, schedule, is_busy)
         {
             schedule.upkeep = Instant::now() + RETRY_WAIT;
             let (group, collection_uid) = (state.group, collection.uid);
             tracing::error!(group, collection_uid, %error, "cannot update a graph; trying again");
         }
     }
-    for uid in contents.collections.awaiting_cleanup() {
+    for uid in data.collections.awaiting_cleanup() {
         for prefix in keys::contents(uid) {
-            contents.table.remove_prefix(&prefix)?;
+            data.table.remove_prefix(&prefix)?;
         }
-        checkpoint::remove(&contents.checkpoints, uid)?;
+        checkpoint::remove(&data.checkpoints, uid)?;
         // Otherwise each restart would look for the records of every collection that was ever dropped.
-        contents.table.insert(keys::cleared(uid), [])?;
-        contents.collections.cleared(uid);
+        data.table.insert(keys::cleared(uid), [])?;
+        data.collections.cleared(uid);
     }
-    delete_old_removals(&contents)?;
-    busy |= outcomes::remove_forgotten(&contents, &mut schedule.removed_outcomes)?;
-    compaction::compact_if_worthwhile(&contents, &mut schedule.last_applied);
+    delete_old_removals(&data)?;
+    busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
+    compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
     Ok(busy)
 }
 
 /// Rebuilds the graph and writes a checkpoint, if they are due. While the disk is full, checkpoints wait.
 fn rebuild_and_checkpoint(
     state: &Inner,
-    contents: &Arc<Contents>,
+    data: &Arc<ReplicaData>,
     collection: &Collection,
     schedule: &mut Schedule,
     is_busy: bool,
@@ -133,10 +133,10 @@ fn rebuild_and_checkpoint(
         // It may take minutes. A stopped replica, an installed snapshot and a deleted collection need none.
         let is_needed = || {
             schedule.stopped.try_recv() == Err(TryRecvError::Empty)
-                && Arc::ptr_eq(contents, &state.contents())
-                && contents.collections.live(collection.uid).is_some()
+                && Arc::ptr_eq(data, &state.data())
+                && data.collections.live(collection.uid).is_some()
         };
-        if !is_needed() || !rebuild(contents, collection, is_needed)? {
+        if !is_needed() || !rebuild(data, collection, is_needed)? {
             return Ok(());
         }
     }
@@ -147,9 +147,9 @@ fn rebuild_and_checkpoint(
         return Ok(());
     }
     // A graph takes more memory than disk space.
-    let disk_space = contents.config.disk_space.check_for_file(collection.index.memory_bytes() as u64);
+    let disk_space = data.config.disk_space.check_for_file(collection.index.memory_bytes() as u64);
     let waited = std::mem::replace(&mut schedule.waits_for_disk, disk_space.is_err());
-    let Err(why) = disk_space else { return write_checkpoint(state, contents, collection) };
+    let Err(why) = disk_space else { return write_checkpoint(state, data, collection) };
     schedule.upkeep = Instant::now() + RETRY_WAIT;
     if !waited {
         tracing::warn!(group = state.group, %why, "no checkpoints until there is room: a restart will take longer");
@@ -158,22 +158,22 @@ fn rebuild_and_checkpoint(
 }
 
 /// Removes the records of removals during slot moves that have ended. Move ids grow.
-fn delete_old_removals(contents: &Contents) -> Result<(), StateError> {
-    let slots = contents.slots();
+fn delete_old_removals(data: &ReplicaData) -> Result<(), StateError> {
+    let slots = data.slots();
     let first_needed = slots.current_move.as_ref().map_or(slots.last_move_id + 1, |m| m.move_id);
     let mut batch = Batch::default();
-    for entry in contents.table.range(keys::REMOVALS.to_vec()..keys::removals(first_needed)).take(BATCH_SIZE) {
+    for entry in data.table.range(keys::REMOVALS.to_vec()..keys::removals(first_needed)).take(BATCH_SIZE) {
         batch.remove(entry?.0);
     }
-    Ok(contents.table.apply(batch)?)
+    Ok(data.table.apply(batch)?)
 }
 
 /// Gives up, and returns `false`, once `is_needed` does.
-fn rebuild(contents: &Contents, collection: &Collection, is_needed: impl Fn() -> bool) -> Result<bool, StateError> {
+fn rebuild(data: &ReplicaData, collection: &Collection, is_needed: impl Fn() -> bool) -> Result<bool, StateError> {
     tracing::info!(collection_uid = collection.uid, "rebuilding the graph without removed images");
     let may_continue = || {
         // All graphs still get new images. If that fails, it fails again in the next round, which reports it.
-        contents.collections.all_live().iter().for_each(|other| drop(other.index.link(BATCH_SIZE)));
+        data.collections.all_live().iter().for_each(|other| drop(other.index.link(BATCH_SIZE)));
         is_needed()
     };
     if !collection.index.rebuild(may_continue)? {
@@ -187,24 +187,23 @@ fn rebuild(contents: &Contents, collection: &Collection, is_needed: impl Fn() ->
         return Ok(true);
     }
     // So few images get no new one. The tombstones go last, because a restart needs them as long as it finds the old one.
-    checkpoint::remove(&contents.checkpoints, collection.uid)?;
+    checkpoint::remove(&data.checkpoints, collection.uid)?;
     *collection.covered.lock() = checkpoint::CheckpointExtent::default();
-    delete_old_tombstones(contents, collection)?;
+    delete_old_tombstones(data, collection)?;
     Ok(true)
 }
 
-fn write_checkpoint(state: &Inner, contents: &Contents, collection: &Collection) -> Result<(), StateError> {
+fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
     let started = Instant::now();
     let export = collection.index.export();
     // Exported after the graph: a record that is removed from now on leaves a tombstone, which a restart applies to both.
     let attributes = attributes::export(&collection.attributes, export.watermark);
     let previous = *collection.covered.lock();
-    let covered =
-        checkpoint::write(&state.store, &contents.checkpoints, collection.uid, &export, &attributes, previous)?;
+    let covered = checkpoint::write(&state.store, &data.checkpoints, collection.uid, &export, &attributes, previous)?;
     *collection.covered.lock() = covered;
     *state.checkpointed.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
-    delete_old_tombstones(contents, collection)?;
+    delete_old_tombstones(data, collection)?;
     tracing::info!(
         group = state.group,
         collection_uid = collection.uid,
@@ -219,21 +218,21 @@ fn write_checkpoint(state: &Inner, contents: &Contents, collection: &Collection)
 }
 
 /// Removes the tombstones of records that the graph does not hold. If there is a checkpoint, it must be of this graph.
-fn delete_old_tombstones(contents: &Contents, collection: &Collection) -> Result<(), StateError> {
+fn delete_old_tombstones(data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
     /// Writes wait while this many are removed.
     const BATCH: usize = 1_000;
     let is_obsolete = |key: &u64| !collection.index.is_removed(*key);
     let mut found = Vec::new();
-    for entry in contents.table.prefix(&keys::tombstones(collection.uid)) {
+    for entry in data.table.prefix(&keys::tombstones(collection.uid)) {
         found.extend(Some(keys::trailing_key(&entry?.0)?).filter(is_obsolete));
     }
     found.chunks(BATCH).try_for_each(|found| {
         // Applying entries holds this lock from before it stores a tombstone until the index knows of it.
-        let _apply_lock = contents.apply_lock.lock();
+        let _apply_lock = data.apply_lock.lock();
         let mut batch = Batch::default();
         for key in found.iter().filter(|key| is_obsolete(key)) {
             batch.remove(keys::tombstone(collection.uid, *key));
         }
-        Ok(contents.table.apply(batch)?)
+        Ok(data.table.apply(batch)?)
     })
 }

@@ -3,7 +3,7 @@
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::StoredCollection;
 
-use super::contents::{checkpoints_of, current_generation, state_table};
+use super::replica_data::{checkpoints_of, current_generation, state_table};
 use super::{checkpoint, keys};
 use crate::format::open_message;
 use crate::group::state_machine::StateError;

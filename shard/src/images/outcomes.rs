@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering;
 
 use omma_proto::internal::v1::StoredOutcome;
 
-use super::contents::Contents;
 use super::keys;
+use super::replica_data::ReplicaData;
 use super::state::ImageState;
 use crate::broken;
-use crate::format::{damaged, open, open_message, open_u64, seal, seal_message};
+use crate::format::{damaged, message_with_checksum, open, open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Table, TableView};
 
@@ -41,12 +41,12 @@ pub(super) fn of_request(
 /// Adds `outcome` to `batch`, and to `known`: the other outcomes of its request.
 pub(super) fn add(batch: &mut Batch, known: &mut Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request = keys::request(outcome.collection_uid, &outcome.request_id);
-    batch.insert(keys::outcome(outcome.index, outcome.position), seal_message(&outcome));
+    batch.insert(keys::outcome(outcome.index, outcome.position), message_with_checksum(&outcome));
     known.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
     known.push(outcome);
     // For each outcome its log index and position, 8 bytes each.
     let numbers = known.iter().flat_map(|outcome| [outcome.index, outcome.position.into()]);
-    batch.insert(request, seal(&numbers.flat_map(u64::to_be_bytes).collect::<Vec<_>>()));
+    batch.insert(request, with_checksum(&numbers.flat_map(u64::to_be_bytes).collect::<Vec<_>>()));
 }
 
 /// The outcomes after log index `after`, up to `until`, oldest first.
@@ -70,24 +70,24 @@ pub(super) fn open_table(table: &Table) -> Result<u64, StateError> {
         add(&mut batch, &mut of_request(table, 0, outcome.collection_uid, &outcome.request_id)?, outcome);
         table.apply(batch)?;
     }
-    table.insert(keys::FORGOTTEN, seal(&0u64.to_be_bytes()))?;
+    table.insert(keys::FORGOTTEN, with_checksum(&0u64.to_be_bytes()))?;
     Ok(0)
 }
 
 /// Removes some forgotten outcomes from the table; returns whether more are left. None is left up to log index `removed`,
 /// which this raises: a search from the beginning would pass over all that were removed before.
-pub(super) fn remove_forgotten(contents: &Contents, removed: &mut u64) -> Result<bool, StateError> {
-    let _apply_lock = contents.apply_lock.lock();
-    let (forgotten, mut batch) = (contents.forgotten.load(Ordering::Relaxed), Batch::default());
-    let found: Vec<_> = between(&contents.table, *removed, forgotten).take(BATCH).collect::<Result<_, _>>()?;
+pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<bool, StateError> {
+    let _apply_lock = data.apply_lock.lock();
+    let (forgotten, mut batch) = (data.forgotten.load(Ordering::Relaxed), Batch::default());
+    let found: Vec<_> = between(&data.table, *removed, forgotten).take(BATCH).collect::<Result<_, _>>()?;
     for outcome @ StoredOutcome { collection_uid: uid, request_id, .. } in &found {
         batch.remove(keys::outcome(outcome.index, outcome.position));
-        if of_request(&contents.table, forgotten, *uid, request_id)?.is_empty() {
+        if of_request(&data.table, forgotten, *uid, request_id)?.is_empty() {
             batch.remove(keys::request(*uid, request_id));
         }
     }
     if !found.is_empty() {
-        contents.apply_removing(batch, found.iter().map(stored_bytes).sum())?;
+        data.apply_removing(batch, found.iter().map(stored_bytes).sum())?;
     }
     *removed = found.get(BATCH - 1).map_or(forgotten, |last| last.index - 1);
     Ok(found.len() == BATCH)
@@ -101,8 +101,8 @@ fn stored_bytes(outcome: &StoredOutcome) -> u64 {
 impl ImageState {
     /// Whether the group remembers an outcome from log index `until` or before.
     pub fn remembers_outcomes(&self, until: u64) -> Result<bool, StateError> {
-        let contents = self.contents();
-        let oldest = between(&contents.table, contents.forgotten.load(Ordering::Relaxed), until).next();
+        let data = self.data();
+        let oldest = between(&data.table, data.forgotten.load(Ordering::Relaxed), until).next();
         Ok(oldest.transpose()?.is_some())
     }
 }

@@ -17,10 +17,10 @@ use prost::Message;
 
 use super::collection::Collection;
 use super::colours::without_colours;
-use super::contents::Contents;
 use super::keys::{self, RecordKey};
 use super::record_cache::CachedRecord;
 use super::records::record;
+use super::replica_data::ReplicaData;
 use super::slots::Slots;
 use super::state::ImageState;
 use crate::group::state_machine::StateError;
@@ -46,7 +46,7 @@ pub struct ImageQuery<'a> {
 
 /// A collection as a read sees it.
 pub(super) struct CollectionView<'a> {
-    pub(super) contents: &'a Contents,
+    pub(super) data: &'a ReplicaData,
     pub(super) collection: &'a Collection,
     /// The slots to return, if the index also holds others.
     pub(super) only: Option<&'a SlotSet>,
@@ -77,15 +77,14 @@ impl ImageState {
         let mut tries = 0;
         loop {
             tries += 1;
-            let (contents, blocks_changes) = (self.contents(), tries == MAX_TRIES);
-            let _apply_lock = blocks_changes.then(|| contents.apply_lock.lock());
-            let version = contents.slots_version.now();
-            let only = slots_to_read(&contents.slots(), slots)?;
-            let Some(collection) = contents.collections.to_read(uid)? else { return Ok(None) };
-            let view =
-                CollectionView { contents: &contents, collection: &collection, only: only.as_ref(), blocks_changes };
+            let (data, blocks_changes) = (self.data(), tries == MAX_TRIES);
+            let _apply_lock = blocks_changes.then(|| data.apply_lock.lock());
+            let version = data.slots_version.now();
+            let only = slots_to_read(&data.slots(), slots)?;
+            let Some(collection) = data.collections.to_read(uid)? else { return Ok(None) };
+            let view = CollectionView { data: &data, collection: &collection, only: only.as_ref(), blocks_changes };
             let (found, raced) = read(&view)?;
-            let same_slots = contents.slots_version.is_unchanged_since(version);
+            let same_slots = data.slots_version.is_unchanged_since(version);
             if (!raced && same_slots) || blocks_changes {
                 return Ok(Some(found));
             }
@@ -133,7 +132,7 @@ impl NearestSearch<'_> {
     fn find(&self) -> Result<(Vec<GroupHit>, bool), StateError> {
         let mut count = self.query.k;
         loop {
-            let removals = self.view.contents.removals.now();
+            let removals = self.view.data.removals.now();
             if let Some((best, raced)) = self.rank(count)? {
                 return self.hits(best, raced, removals);
             }
@@ -145,7 +144,7 @@ impl NearestSearch<'_> {
     /// that the record that replaced it may be missing. `None` if too many candidates are in slots that are not
     /// requested, and the index has more.
     fn rank(&self, count: usize) -> Result<Option<(Vec<ScoredRecord>, bool)>, StateError> {
-        let CollectionView { contents, collection, only, .. } = *self.view;
+        let CollectionView { data, collection, only, .. } = *self.view;
         let (mut raced, mut in_other_slots, mut errors_are_bounded) = (false, false, true);
         let mut top = TopK::new(self.query.k);
         let (candidates, selection) = self.candidates(count)?;
@@ -156,8 +155,8 @@ impl NearestSearch<'_> {
                 continue;
             }
             let key = candidate.key;
-            let Some(record) = contents.record_reader.get(collection.uid, key)? else {
-                raced |= was_removed(contents, key);
+            let Some(record) = data.record_reader.get(collection.uid, key)? else {
+                raced |= was_removed(data, key);
                 continue;
             };
             if only.is_some_and(|only| !only.contains(slot_of(&record.id))) {
@@ -214,14 +213,14 @@ impl NearestSearch<'_> {
         mut raced: bool,
         removals: u64,
     ) -> Result<(Vec<GroupHit>, bool), StateError> {
-        let (contents, collection) = (self.view.contents, self.view.collection);
+        let (data, collection) = (self.view.data, self.view.collection);
         let (mut hits, mut bytes) = (Vec::with_capacity(best.len()), 0);
-        let unchanged = contents.removals.is_unchanged_since(removals);
+        let unchanged = data.removals.is_unchanged_since(removals);
         for ScoredRecord { key, score, record: cached } in best {
             let mut attributes = BTreeMap::new();
             if self.query.attributes || !unchanged {
-                let Some(stored) = record(&contents.table, collection.uid, key)? else {
-                    raced |= was_removed(contents, key);
+                let Some(stored) = record(&data.table, collection.uid, key)? else {
+                    raced |= was_removed(data, key);
                     continue;
                 };
                 if self.query.attributes {
@@ -241,6 +240,6 @@ impl NearestSearch<'_> {
 
 /// Whether a record that the store lacks was replaced or deleted just now. Otherwise it is not applied yet, and the search
 /// may ignore it.
-fn was_removed(contents: &Contents, key: RecordKey) -> bool {
-    keys::index_of(key) <= contents.applied()
+fn was_removed(data: &ReplicaData, key: RecordKey) -> bool {
+    keys::index_of(key) <= data.applied()
 }

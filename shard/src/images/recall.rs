@@ -44,9 +44,9 @@ impl ImageState {
         answered: &AnsweredQuery,
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
-        let contents = self.contents();
+        let data = self.data();
         let mut top = TopK::new(answered.k);
-        for (nth, entry) in embeddings_from(&contents.table, answered.uid, 0).enumerate() {
+        for (nth, entry) in embeddings_from(&data.table, answered.uid, 0).enumerate() {
             if nth % RECORDS_PER_CHECK == 0 && !may_continue() {
                 return Ok(None);
             }
@@ -57,7 +57,7 @@ impl ImageState {
         }
         let mut scores = Vec::with_capacity(answered.hits.len());
         for hit in &answered.hits {
-            let key = key_of(&contents.table, answered.uid, &hit.id)?;
+            let key = key_of(&data.table, answered.uid, &hit.id)?;
             if key.is_some_and(|key| keys::index_of(key) <= answered.applied) {
                 scores.push(hit.score);
             }

@@ -90,14 +90,14 @@ mod tests {
 
     use super::super::keys;
     use super::*;
-    use crate::format::{seal, seal_message};
+    use crate::format::{message_with_checksum, with_checksum};
     use crate::store::{Batch, Store};
 
     fn store_record(table: &Table, uid: u64, key: RecordKey, values: &[f32]) {
         let mut batch = Batch::default();
         let record = StoredRecord { id: format!("{uid}/{key}"), ..StoredRecord::default() };
-        batch.insert(keys::record(uid, key), seal_message(&record));
-        batch.insert(keys::embedding(uid, key), seal(&to_bytes(values)));
+        batch.insert(keys::record(uid, key), message_with_checksum(&record));
+        batch.insert(keys::embedding(uid, key), with_checksum(&to_bytes(values)));
         table.apply(batch).unwrap();
     }
 

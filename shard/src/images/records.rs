@@ -8,7 +8,7 @@ use super::colours::without_colours;
 use super::create_time::create_time;
 use super::digest;
 use super::keys::{self, RecordKey};
-use crate::format::{open, open_embedding, open_message, open_u64, seal, seal_message};
+use crate::format::{message_with_checksum, open, open_embedding, open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, TableView};
 
@@ -21,11 +21,11 @@ pub(super) fn write_record(
     embedding: &[u8],
     thumbnail: &[u8],
 ) {
-    batch.insert(keys::id(uid, &record.id), seal(&key.to_be_bytes()));
-    batch.insert(keys::record(uid, key), seal_message(record));
-    batch.insert(keys::embedding(uid, key), seal(embedding));
+    batch.insert(keys::id(uid, &record.id), with_checksum(&key.to_be_bytes()));
+    batch.insert(keys::record(uid, key), message_with_checksum(record));
+    batch.insert(keys::embedding(uid, key), with_checksum(embedding));
     if !thumbnail.is_empty() {
-        batch.insert(keys::thumbnail(uid, key), seal(thumbnail));
+        batch.insert(keys::thumbnail(uid, key), with_checksum(thumbnail));
     }
 }
 

@@ -11,7 +11,7 @@ use super::command::refused;
 use super::keys::{self, RecordKey};
 use super::slots::Slots;
 use super::state_machine::{PendingChanges, is_malformed};
-use crate::format::{seal, seal_message};
+use crate::format::{message_with_checksum, with_checksum};
 use crate::group::state_machine::StateError;
 
 impl PendingChanges<'_> {
@@ -19,7 +19,7 @@ impl PendingChanges<'_> {
     fn change_slots<T>(&mut self, change: impl FnOnce(&mut Slots) -> Option<T>) -> Option<T> {
         let mut slots = (*self.slots).clone();
         let changed = change(&mut slots)?;
-        self.batch.insert(keys::SLOTS, seal_message(&slots.to_stored()));
+        self.batch.insert(keys::SLOTS, message_with_checksum(&slots.to_stored()));
         self.slots = Arc::new(slots);
         Some(changed)
     }
@@ -36,7 +36,7 @@ impl PendingChanges<'_> {
         if self.slots.state(slot_of(id)) == SlotState::Leaving
             && let Some(current_move) = &self.slots.current_move
         {
-            self.batch.insert(keys::removal(current_move.move_id, uid, key), seal(id.as_bytes()));
+            self.batch.insert(keys::removal(current_move.move_id, uid, key), with_checksum(id.as_bytes()));
         }
     }
 

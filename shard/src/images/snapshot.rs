@@ -6,19 +6,18 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
-use omma_common::ids::GroupId;
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
     SnapshotEnd, SnapshotItem, SnapshotRecord, SnapshotRemoval, SnapshotStart, StoredCollection,
 };
 use prost::Message;
 
-use super::contents::{Contents, state_table};
 use super::records::{count_record, embedding_bytes, records_from, thumbnail, write_record};
+use super::replica_data::ReplicaData;
 use super::{keys, outcomes};
-use crate::format::{open, seal, seal_message};
+use crate::format::{message_with_checksum, open, with_checksum};
 use crate::group::state_machine::{SnapshotChunks, StateError};
-use crate::store::{Batch, Store, TableView};
+use crate::store::{Batch, Table, TableView};
 
 const FORMAT: u32 = 3;
 /// Approximate size of a chunk, which has whole items. It is smaller in tests, so that little data still makes many chunks.
@@ -31,14 +30,14 @@ fn damaged(reason: impl Into<String>) -> StateError {
 }
 
 /// Returns the snapshot of the state, as chunks. Must be called while nothing is applied; the chunks may be read later.
-pub(super) fn read(contents: &Contents) -> SnapshotChunks {
-    let table = contents.table.view();
-    let (collections, slots) = (contents.collections.all_stored(), contents.slots());
+pub(super) fn read(data: &ReplicaData) -> SnapshotChunks {
+    let table = data.table.view();
+    let (collections, slots) = (data.collections.all_stored(), data.slots());
     let live: Vec<u64> = collections.iter().filter(|c| !c.dropped).map(|c| c.uid).collect();
-    let remembered = outcomes::between(&table, contents.forgotten.load(Ordering::Relaxed), u64::MAX);
+    let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
     let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
     let removals = slots.current_move.as_ref().map(|m| removals(&table, m.move_id)).into_iter().flatten();
-    let (applied_index, slots) = (contents.applied(), Some(slots.to_stored()));
+    let (applied_index, slots) = (data.applied(), Some(slots.to_stored()));
     let start = Item::Start(SnapshotStart { format: FORMAT, applied_index, collections, slots });
     let records = live.into_iter().flat_map(move |uid| records(&table, uid));
     let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(removals).chain(records);
@@ -86,17 +85,14 @@ fn removals(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item
     })
 }
 
-/// Writes a snapshot into a new generation, which is complete but not flushed when this returns. `progress` counts the
+/// Writes a snapshot into an empty table, which is complete but not flushed when this returns. `progress` counts the
 /// records.
 pub(super) fn write(
-    store: &Store,
-    group: GroupId,
-    generation: u64,
+    table: &Table,
     raft: &Bytes,
     chunks: SnapshotChunks,
     progress: &AtomicU64,
 ) -> Result<(), StateError> {
-    let table = state_table(store, group, generation)?;
     let mut receiver = Receiver::default();
     for chunk in chunks {
         let mut chunk = chunk?;
@@ -114,9 +110,9 @@ pub(super) fn write(
         return Err(damaged("it is incomplete"));
     }
     for collection in collections.into_values() {
-        batch.insert(keys::collection(collection.uid), seal_message(&collection));
+        batch.insert(keys::collection(collection.uid), message_with_checksum(&collection));
     }
-    batch.insert(keys::RAFT, seal(raft));
+    batch.insert(keys::RAFT, with_checksum(raft));
     Ok(table.apply(batch)?)
 }
 
@@ -136,10 +132,10 @@ impl Receiver {
         match item {
             Item::Start(start) => return self.start(start),
             Item::Outcome(outcome) => {
-                self.batch.insert(keys::outcome(outcome.index, outcome.position), seal_message(&outcome));
+                self.batch.insert(keys::outcome(outcome.index, outcome.position), message_with_checksum(&outcome));
             }
             Item::Removal(SnapshotRemoval { collection_uid, key, id }) => {
-                self.batch.insert(keys::removal(self.move_id, collection_uid, key), seal(id.as_bytes()));
+                self.batch.insert(keys::removal(self.move_id, collection_uid, key), with_checksum(id.as_bytes()));
             }
             Item::Record(record) => return self.record(record),
             Item::End(end) if end.records == self.received => self.ended = true,
@@ -152,10 +148,10 @@ impl Receiver {
         if start.format != FORMAT {
             return Err(damaged(format!("it has format {}; this version reads format {FORMAT}", start.format)));
         }
-        self.batch.insert(keys::APPLIED, seal(&start.applied_index.to_be_bytes()));
+        self.batch.insert(keys::APPLIED, with_checksum(&start.applied_index.to_be_bytes()));
         if let Some(slots) = &start.slots {
             self.move_id = slots.r#move.as_ref().map_or(0, |m| m.move_id);
-            self.batch.insert(keys::SLOTS, seal_message(slots));
+            self.batch.insert(keys::SLOTS, message_with_checksum(slots));
         }
         let emptied =
             |c: StoredCollection| StoredCollection { image_count: 0, digest: Bytes::new(), thumbnail_bytes: 0, ..c };

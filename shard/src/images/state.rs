@@ -13,8 +13,10 @@ use parking_lot::{Mutex, RwLock};
 
 use super::backup_snapshot::BackupSnapshots;
 use super::collection::ImagesConfig;
-use super::contents::{Contents, current_generation, remove_generation, remove_other_generations, switch_generation};
 use super::maintenance::Maintenance;
+use super::replica_data::{
+    ReplicaData, current_generation, remove_generation, remove_other_generations, state_table, switch_generation,
+};
 use super::{digest, keys, snapshot};
 use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::store::Store;
@@ -29,7 +31,7 @@ pub struct ImageState {
 pub(super) struct Inner {
     pub(super) group: GroupId,
     pub(super) store: Store,
-    contents: RwLock<Arc<Contents>>,
+    data: RwLock<Arc<ReplicaData>>,
     /// When this process last wrote a checkpoint.
     pub(super) checkpointed: Mutex<Option<Instant>>,
     /// Records received so far of the snapshot that is being installed.
@@ -74,11 +76,11 @@ impl ImageState {
     pub fn open(store: Store, group: GroupId, config: &ImagesConfig) -> Result<Self, StateError> {
         let generation = current_generation(&store, group)?;
         remove_other_generations(&store, group, generation)?;
-        let contents = Contents::open(&store, group, generation, config)?;
+        let data = ReplicaData::open(&store, group, generation, config)?;
         let inner = Arc::new(Inner {
             group,
             store,
-            contents: RwLock::new(Arc::new(contents)),
+            data: RwLock::new(Arc::new(data)),
             checkpointed: Mutex::default(),
             received: AtomicU64::new(0),
             backup_snapshots: BackupSnapshots::default(),
@@ -87,8 +89,8 @@ impl ImageState {
         Ok(Self { inner, _maintenance: maintenance })
     }
 
-    pub(super) fn contents(&self) -> Arc<Contents> {
-        self.inner.contents()
+    pub(super) fn data(&self) -> Arc<ReplicaData> {
+        self.inner.data()
     }
 
     /// A reference that tells whether clones of this state still exist, for example in running work.
@@ -99,14 +101,14 @@ impl ImageState {
 
     /// Counters for status and limits, all from one moment. Blocks while entries are applied.
     pub fn stats(&self) -> StateStats {
-        let contents = self.contents();
+        let data = self.data();
         // Stops apply, so that applied index, counts and digest match.
-        let apply_lock = contents.apply_lock.lock();
+        let apply_lock = data.apply_lock.lock();
         let mut stats = StateStats {
-            applied: contents.applied(),
-            digest: digest::to_bytes(contents.collections.digest(&HashMap::new())).to_vec(),
-            slot_move: contents.slots().current_move.clone(),
-            collections: contents.collections.live_stored(),
+            applied: data.applied(),
+            digest: digest::to_bytes(data.collections.digest(&HashMap::new())).to_vec(),
+            slot_move: data.slots().current_move.clone(),
+            collections: data.collections.live_stored(),
             ..StateStats::default()
         };
         drop(apply_lock);
@@ -114,7 +116,7 @@ impl ImageState {
         stats.thumbnail_bytes = stats.collections.iter().map(|c| c.thumbnail_bytes).sum();
         stats.received = self.inner.received.load(Ordering::Relaxed);
         stats.checkpoint_age = self.inner.checkpointed.lock().map(|at| at.elapsed());
-        let live = contents.collections.all_live();
+        let live = data.collections.all_live();
         stats.checkpoint = live.iter().map(|c| keys::index_of(c.covered.lock().watermark)).min().unwrap_or(0);
         for collection in live {
             let index = collection.index.stats();
@@ -128,38 +130,38 @@ impl ImageState {
 
     /// The slot move in which the group takes part, and the id of the latest move in which it took part.
     pub fn slot_move(&self) -> (Option<StoredSlotMove>, u64) {
-        let slots = self.contents().slots();
+        let slots = self.data().slots();
         (slots.current_move.clone(), slots.last_move_id)
     }
 
     /// Approximate memory of all indexes, in bytes.
     pub fn index_memory_bytes(&self) -> u64 {
-        self.contents().collections.all_live().iter().map(|c| c.index.memory_bytes() as u64).sum()
+        self.data().collections.all_live().iter().map(|c| c.index.memory_bytes() as u64).sum()
     }
 
     /// Images of a collection that are not in its graph yet.
     pub fn unindexed(&self, uid: u64) -> usize {
-        self.contents().collections.live(uid).map_or(0, |c| c.index.unindexed())
+        self.data().collections.live(uid).map_or(0, |c| c.index.unindexed())
     }
 }
 
 impl Inner {
-    pub(super) fn contents(&self) -> Arc<Contents> {
-        self.contents.read().clone()
+    pub(super) fn data(&self) -> Arc<ReplicaData> {
+        self.data.read().clone()
     }
 
     /// Writes a snapshot as the next generation, and switches to it. Reads use the old one until then.
     pub(super) fn install(&self, raft: &Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
-        let Self { group, store, contents, received, .. } = self;
-        let (config, generation) = (self.contents().config.clone(), self.contents().generation + 1);
+        let Self { group, store, data, received, .. } = self;
+        let (config, generation) = (self.data().config.clone(), self.data().generation + 1);
         remove_generation(store, *group, generation)?;
         received.store(0, Ordering::Relaxed);
-        let written = snapshot::write(store, *group, generation, raft, chunks, received);
+        let written = snapshot::write(&state_table(store, *group, generation)?, raft, chunks, received);
         received.store(0, Ordering::Relaxed);
         written?;
         switch_generation(store, *group, generation)?;
-        let installed = Arc::new(Contents::open(store, *group, generation, &config)?);
-        let old = std::mem::replace(&mut *contents.write(), installed);
+        let installed = Arc::new(ReplicaData::open(store, *group, generation, &config)?);
+        let old = std::mem::replace(&mut *data.write(), installed);
         // Waits for readers of the old tables. If one takes too long, the next start removes the tables.
         let deadline = Instant::now() + Duration::from_secs(60);
         while Arc::strong_count(&old) > 1 && Instant::now() < deadline {

@@ -23,26 +23,26 @@ use prost::Message;
 
 use super::collection::Collection;
 use super::command::{fingerprint, parts, refused, slot_of_part};
-use super::contents::Contents;
 use super::keys::{self, RECORDS_PER_COMMAND, RecordKey};
 use super::records::{count_record, payload, write_record};
+use super::replica_data::ReplicaData;
 use super::slots::Slots;
 use super::state::ImageState;
 use super::{create_time, digest, digest_history, outcomes, retry, snapshot};
-use crate::format::{damaged, seal, seal_message};
+use crate::format::{damaged, message_with_checksum, with_checksum};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use crate::store::Batch;
 
 impl StateMachine for ImageState {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
-        payload(&self.contents().table, keys::RAFT, "Raft's state")
+        payload(&self.data().table, keys::RAFT, "Raft's state")
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
-        let contents = self.contents();
+        let data = self.data();
         let Some(last) = entries.last().map(|e| e.index) else { return Ok(Vec::new()) };
-        let _apply_lock = contents.apply_lock.lock();
-        let mut changes = PendingChanges::new(&contents);
+        let _apply_lock = data.apply_lock.lock();
+        let mut changes = PendingChanges::new(&data);
         let (mut outcomes, mut digests) = (Vec::with_capacity(entries.len()), Vec::new());
         for entry in &entries {
             outcomes.push(match &entry.command {
@@ -50,37 +50,37 @@ impl StateMachine for ImageState {
                 None => Bytes::new(),
             });
             if digest_history::is_digest_index(entry.index) {
-                let digest = digest::to_bytes(contents.collections.digest(&changes.collections));
+                let digest = digest::to_bytes(data.collections.digest(&changes.collections));
                 digests.push(DigestMark { applied_index: entry.index, digest });
             }
         }
         let PendingChanges { mut batch, records, collections, slots, forgotten, removed_bytes, .. } = changes;
         for (uid, collection) in &collections {
-            batch.insert(keys::collection(*uid), seal_message(collection));
+            batch.insert(keys::collection(*uid), message_with_checksum(collection));
         }
-        batch.insert(keys::RAFT, seal(&raft));
-        batch.insert(keys::APPLIED, seal(&last.to_be_bytes()));
+        batch.insert(keys::RAFT, with_checksum(&raft));
+        batch.insert(keys::APPLIED, with_checksum(&last.to_be_bytes()));
         let removed: Vec<_> = records.iter().filter(|(_, changed)| changed.is_none()).map(|(at, _)| *at).collect();
 
         // Reads that run meanwhile notice that slots change, or that records are removed.
-        let _slots_change = (!Arc::ptr_eq(&slots, &contents.slots())).then(|| contents.slots_version.change());
-        let _removal = (!removed.is_empty()).then(|| contents.removals.change());
+        let _slots_change = (!Arc::ptr_eq(&slots, &data.slots())).then(|| data.slots_version.change());
+        let _removal = (!removed.is_empty()).then(|| data.removals.change());
         // New records enter the index before the table; old ones leave it afterwards. A search that finds neither the
         // old nor the new record of an image knows that it raced with this change, and tries again.
-        insert_into_indexes(&contents, &collections, &records)?;
-        contents.apply_removing(batch, removed_bytes)?;
-        contents.applied.store(last, Ordering::Release);
+        insert_into_indexes(&data, &collections, &records)?;
+        data.apply_removing(batch, removed_bytes)?;
+        data.applied.store(last, Ordering::Release);
         for (uid, key) in &removed {
-            if let Some(collection) = contents.collections.live(*uid) {
+            if let Some(collection) = data.collections.live(*uid) {
                 // Attributes first: a filtered search that misses a removed record then notices the removal.
                 collection.attributes.write().remove(*key);
                 collection.index.remove(*key);
             }
         }
-        contents.collections.update(collections.into_values());
-        *contents.slots.write() = slots;
-        contents.forgotten.store(forgotten, Ordering::Relaxed);
-        contents.digest_history.lock().add(digests);
+        data.collections.update(collections.into_values());
+        *data.slots.write() = slots;
+        data.forgotten.store(forgotten, Ordering::Relaxed);
+        data.digest_history.lock().add(digests);
         Ok(outcomes)
     }
 
@@ -89,7 +89,7 @@ impl StateMachine for ImageState {
     }
 
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
-        Ok((self.raft_state()?.unwrap_or_default(), snapshot::read(&self.contents())))
+        Ok((self.raft_state()?.unwrap_or_default(), snapshot::read(&self.data())))
     }
 
     fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
@@ -103,7 +103,7 @@ type ChangedRecords = BTreeMap<(u64, RecordKey), Option<(StoredRecord, Bytes)>>;
 /// The changes of committed commands that are not in the store yet: one batch for several log entries.
 pub(super) struct PendingChanges<'a> {
     /// The state before the batch.
-    contents: &'a Contents,
+    data: &'a ReplicaData,
     /// The outcomes after the batch, of the requests that it gives one.
     outcomes: HashMap<(u64, String), Vec<StoredOutcome>>,
     /// After the batch, outcomes are forgotten up to this log index.
@@ -122,17 +122,17 @@ pub(super) struct PendingChanges<'a> {
 }
 
 impl<'a> PendingChanges<'a> {
-    fn new(contents: &'a Contents) -> Self {
+    fn new(data: &'a ReplicaData) -> Self {
         Self {
-            contents,
+            data,
             outcomes: HashMap::new(),
-            forgotten: contents.forgotten.load(Ordering::Relaxed),
+            forgotten: data.forgotten.load(Ordering::Relaxed),
             removed_bytes: 0,
             ids: HashMap::new(),
             records: BTreeMap::new(),
             collections: HashMap::new(),
             batch: Batch::default(),
-            slots: contents.slots(),
+            slots: data.slots(),
         }
     }
 
@@ -179,7 +179,7 @@ impl<'a> PendingChanges<'a> {
             Command::Purge(purge) => self.purge(uid, purge),
             Command::Forget(forget) => {
                 self.forgotten = self.forgotten.max(forget.until_index.min(index));
-                self.batch.insert(keys::FORGOTTEN, seal(&self.forgotten.to_be_bytes()));
+                self.batch.insert(keys::FORGOTTEN, with_checksum(&self.forgotten.to_be_bytes()));
                 Ok(ImageOutcome::default())
             }
         }
@@ -242,7 +242,7 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn outcomes_of(&self, uid: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
         match self.outcomes.get(&(uid, request_id.to_owned())) {
             Some(changed) => Ok(changed.iter().filter(|outcome| outcome.index > self.forgotten).cloned().collect()),
-            None => outcomes::of_request(&self.contents.table, self.forgotten, uid, request_id),
+            None => outcomes::of_request(&self.data.table, self.forgotten, uid, request_id),
         }
     }
 
@@ -256,22 +256,22 @@ impl<'a> PendingChanges<'a> {
 
 /// Inserts new records into the indexes, and creates the indexes of new collections.
 fn insert_into_indexes(
-    contents: &Contents,
+    data: &ReplicaData,
     collections: &HashMap<u64, StoredCollection>,
     records: &ChangedRecords,
 ) -> Result<(), StateError> {
     for ((uid, key), changed) in records {
         let stored = collections.get(uid).filter(|stored| !stored.dropped);
         let (Some((record, embedding)), Some(stored)) = (changed, stored) else { continue };
-        let collection = match contents.collections.live(*uid) {
+        let collection = match data.collections.live(*uid) {
             Some(live) => live,
             None => {
-                let new = Arc::new(Collection::new(*uid, contents.config.index(stored))?);
+                let new = Arc::new(Collection::new(*uid, data.config.index(stored))?);
                 // Its counts and digest follow once the records are stored: if that fails, the replica must not seem to
                 // have diverged.
                 let StoredCollection { uid, dimension, quantization, .. } = *stored;
                 let empty = StoredCollection { uid, dimension, quantization, ..StoredCollection::default() };
-                contents.collections.insert(empty, new.clone());
+                data.collections.insert(empty, new.clone());
                 new
             }
         };

@@ -19,7 +19,7 @@ use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::command::{decode_outcome, encode};
-use super::contents::Contents;
+use super::replica_data::ReplicaData;
 use super::{ImageFields, ImageQuery, ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
 use crate::store::Store;
@@ -178,15 +178,15 @@ fn a_dropped_collection_leaves_nothing_behind() {
     assert_eq!(state.stats().images, 0);
     assert!(matches!(state.search(UID, &[1.0; DIMENSION], 3, false), Err(StateError::Dropped)));
     assert!(matches!(state.get(UID, "i1", WITH_EMBEDDING), Err(StateError::Dropped)));
-    let stored = || super::keys::contents(UID).iter().map(|p| state.contents().table.prefix(p).count()).sum::<usize>();
-    until("its records are removed", || state.contents().collections.awaiting_cleanup().is_empty());
+    let stored = || super::keys::contents(UID).iter().map(|p| state.data().table.prefix(p).count()).sum::<usize>();
+    until("its records are removed", || state.data().collections.awaiting_cleanup().is_empty());
     assert_eq!(stored(), 0);
     drop(state);
     // Without maintenance, which would clean up at once.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let contents = Contents::open(&store, 1, 0, &ImagesConfig::default()).unwrap();
-    assert!(contents.collections.awaiting_cleanup().is_empty(), "a restart does not clean up again");
-    drop((contents, store));
+    let data = ReplicaData::open(&store, 1, 0, &ImagesConfig::default()).unwrap();
+    assert!(data.collections.awaiting_cleanup().is_empty(), "a restart does not clean up again");
+    drop((data, store));
 
     let other = tempfile::tempdir().unwrap();
     let (state, follower) = (open(&dir), open(&other));

@@ -8,7 +8,7 @@ use prost::Message;
 use tokio::sync::watch;
 
 use super::{rules, state};
-use crate::format::{damaged, open, open_message, seal, seal_message};
+use crate::format::{damaged, message_with_checksum, open, open_message, with_checksum};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use crate::store::{Batch, Store, Table};
 
@@ -50,8 +50,8 @@ impl MetadataStateMachine {
 
     fn save(&self, metadata: &Metadata, raft: &Bytes) -> Result<(), StateError> {
         let mut batch = Batch::default();
-        batch.insert(STATE, seal_message(metadata));
-        batch.insert(RAFT, seal(raft));
+        batch.insert(STATE, message_with_checksum(metadata));
+        batch.insert(RAFT, with_checksum(raft));
         self.table.apply(batch)?;
         Ok(())
     }

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, Metadata};
 use prost_types::Timestamp;
 
-use super::{Node, Shard, blocking};
+use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
 use crate::images::Expiry;
 
@@ -49,7 +49,7 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 }
 
 /// Returns the number of deleted images.
-async fn delete_in_group(shard: &Shard, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
+async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
     let mut deleted = 0;
     for _ in 0..MAX_COMMANDS {
         if shard.replica.status().role != Role::Leader {

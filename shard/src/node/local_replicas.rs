@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::placement::AWAY_AFTER;
-use super::{Node, NodeError, Shard, blocking};
-use crate::format::{damaged, open, seal};
+use super::{LocalReplica, Node, NodeError, blocking};
+use crate::format::{damaged, open, with_checksum};
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
@@ -73,7 +73,7 @@ impl LocalReplicas {
             return Ok(());
         }
         match copy {
-            Some(copy) => self.table.insert(group.to_be_bytes(), seal(&[copy as u8]))?,
+            Some(copy) => self.table.insert(group.to_be_bytes(), with_checksum(&[copy as u8]))?,
             None => self.table.remove(group.to_be_bytes())?,
         }
         self.store.flush()?;
@@ -88,7 +88,7 @@ impl LocalReplicas {
 
 impl Node {
     /// Opens this node's replica of a shard group, unless it is open. First removes what is left of an earlier copy.
-    pub(super) async fn start_shard(&self, group: GroupId) -> Result<Shard, NodeError> {
+    pub(super) async fn start_shard(&self, group: GroupId) -> Result<LocalReplica, NodeError> {
         if let Some(shard) = self.shard(group) {
             return Ok(shard);
         }
@@ -103,7 +103,7 @@ impl Node {
         let (store, config) = (self.store.clone(), self.config.images.clone());
         let state = blocking(move || ImageState::open(store, group, &config)).await?;
         let replica = self.host.start(group, Arc::new(state.clone())).await?;
-        let shard = Shard { replica, state };
+        let shard = LocalReplica { replica, state };
         self.shards.write().insert(group, shard.clone());
         Ok(shard)
     }

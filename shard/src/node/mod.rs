@@ -120,7 +120,7 @@ const MAX_WAITING_READS: usize = 1024;
 
 /// A replica of a shard group: consensus and state.
 #[derive(Clone)]
-pub(crate) struct Shard {
+pub(crate) struct LocalReplica {
     pub(crate) replica: Replica,
     pub(crate) state: ImageState,
 }
@@ -147,7 +147,7 @@ pub(crate) struct Node {
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
     store: Store,
     local_replicas: Arc<LocalReplicas>,
-    shards: RwLock<HashMap<GroupId, Shard>>,
+    shards: RwLock<HashMap<GroupId, LocalReplica>>,
     _identity: Identity,
 }
 
@@ -186,13 +186,13 @@ impl Node {
     }
 
     /// This node's replica of a shard group.
-    pub(crate) fn shard(&self, group: GroupId) -> Option<Shard> {
+    pub(crate) fn shard(&self, group: GroupId) -> Option<LocalReplica> {
         self.shards.read().get(&group).cloned()
     }
 
     /// All of this node's replicas of shard groups.
-    pub(crate) fn shards(&self) -> Vec<Shard> {
-        let mut all: Vec<Shard> = self.shards.read().values().cloned().collect();
+    pub(crate) fn shards(&self) -> Vec<LocalReplica> {
+        let mut all: Vec<LocalReplica> = self.shards.read().values().cloned().collect();
         all.sort_by_key(|s| s.replica.group());
         all
     }

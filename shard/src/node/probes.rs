@@ -9,7 +9,7 @@ use omma_common::ids::NodeId;
 use omma_common::metrics::Scrape;
 use omma_proto::internal::v1::Metadata;
 
-use super::{Node, Shard};
+use super::{LocalReplica, Node};
 use crate::disk_space::DiskSpace;
 use crate::group::Replica;
 use crate::images::ImageState;
@@ -46,7 +46,7 @@ impl HealthSource for Node {
         for replica in &replicas {
             raft(out, replica, self.node_id);
         }
-        for Shard { replica, state } in self.shards() {
+        for LocalReplica { replica, state } in self.shards() {
             images(out, &replica.group().to_string(), &state);
         }
         let queues = [

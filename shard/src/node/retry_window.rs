@@ -11,7 +11,7 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1::ForgetOutcomes;
 use omma_proto::internal::v1::image_command::Command;
 
-use super::{Node, Shard, blocking};
+use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
 
 /// How often outcomes are forgotten during one window.
@@ -38,7 +38,7 @@ pub(super) async fn forget_old_outcomes(node: &Node) {
     }
 }
 
-async fn forget(shard: Shard, until_index: u64) -> Result<(), ApiError> {
+async fn forget(shard: LocalReplica, until_index: u64) -> Result<(), ApiError> {
     let state = shard.state.clone();
     if blocking(move || state.remembers_outcomes(until_index)).await? {
         let forget = Command::Forget(ForgetOutcomes { until_index });

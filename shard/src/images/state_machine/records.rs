@@ -43,7 +43,7 @@ impl PendingChanges<'_> {
 
     /// A collection after the batch, if this group's log has ever named it.
     pub(in crate::images) fn known_collection(&self, uid: u64) -> Option<StoredCollection> {
-        self.collections.get(&uid).cloned().or_else(|| self.contents.collections.stored(uid))
+        self.collections.get(&uid).cloned().or_else(|| self.data.collections.stored(uid))
     }
 
     /// The collection after the changes so far, or a new one.
@@ -55,7 +55,7 @@ impl PendingChanges<'_> {
     ) -> &mut StoredCollection {
         self.collections.entry(uid).or_insert_with(|| {
             let new = || StoredCollection { uid, dimension, quantization, ..StoredCollection::default() };
-            self.contents.collections.stored(uid).unwrap_or_else(new)
+            self.data.collections.stored(uid).unwrap_or_else(new)
         })
     }
 
@@ -94,14 +94,14 @@ impl PendingChanges<'_> {
     pub(super) fn key_of(&self, uid: u64, id: &str) -> Result<Option<RecordKey>, StateError> {
         match self.ids.get(&(uid, id.to_owned())) {
             Some(changed) => Ok(*changed),
-            None => key_of(&self.contents.table, uid, id),
+            None => key_of(&self.data.table, uid, id),
         }
     }
 
     fn record(&self, uid: u64, key: RecordKey) -> Result<Option<StoredRecord>, StateError> {
         match self.records.get(&(uid, key)) {
             Some(changed) => Ok(changed.as_ref().map(|(stored, _)| stored.clone())),
-            None => record(&self.contents.table, uid, key),
+            None => record(&self.data.table, uid, key),
         }
     }
 
@@ -115,7 +115,7 @@ impl PendingChanges<'_> {
         }
         let embedding = match self.records.get(&(uid, key)) {
             Some(changed) => changed.as_ref().map(|(_, embedding)| embedding.clone()),
-            None => embedding_bytes(&self.contents.table, uid, key)?,
+            None => embedding_bytes(&self.data.table, uid, key)?,
         };
         Ok(embedding.is_some_and(|embedding| embedding == record.embedding))
     }

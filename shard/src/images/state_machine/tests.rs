@@ -5,11 +5,11 @@ use crate::images::ImagesConfig;
 use crate::store::Store;
 
 /// An empty state: everything is in the pending changes.
-fn empty() -> (tempfile::TempDir, Contents) {
+fn empty() -> (tempfile::TempDir, ReplicaData) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), 1 << 20).unwrap();
-    let contents = Contents::open(&store, 1, 0, &ImagesConfig::default()).unwrap();
-    (dir, contents)
+    let data = ReplicaData::open(&store, 1, 0, &ImagesConfig::default()).unwrap();
+    (dir, data)
 }
 
 fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
@@ -37,8 +37,8 @@ fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOu
 
 #[test]
 fn puts_are_created_replaced_or_unchanged() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     let effects = |o: ImageOutcome| o.effects().collect::<Vec<_>>();
     assert_eq!(effects(run(&mut p, 1, &put("", &["a", "b"], 1.0))), [PutEffect::Created; 2]);
     assert_eq!(effects(run(&mut p, 2, &put("", &["a"], 1.0))), [PutEffect::Unchanged]);
@@ -49,8 +49,8 @@ fn puts_are_created_replaced_or_unchanged() {
 
 #[test]
 fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     let mut effect = |index, x: f32, reencoded| {
         let record = PutRecord {
             id: "a".into(),
@@ -76,8 +76,8 @@ fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
 
 #[test]
 fn a_retry_has_no_second_effect() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     let first = run(&mut p, 1, &put("r", &["a"], 1.0));
     run(&mut p, 2, &delete(&["a"]));
     assert_eq!(run(&mut p, 3, &put("r", &["a"], 1.0)), first);
@@ -86,8 +86,8 @@ fn a_retry_has_no_second_effect() {
 
 #[test]
 fn a_request_id_stands_for_one_request() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("r", &["a"], 1.0));
     let delete = Command::Delete(DeleteRecords { ids: vec!["a".into()], keys: vec![] });
     let others = [put("r", &["b"], 1.0), put("r", &["a"], -1.0), crate::images::command::encode("r", 1, delete)];
@@ -99,8 +99,8 @@ fn a_request_id_stands_for_one_request() {
 
 #[test]
 fn applying_again_changes_nothing() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     let log = [put("", &["a"], 1.0), put("", &["a", "b"], -1.0), delete(&["b"]), put("", &["b"], 1.0)];
     log.iter().zip(1..).for_each(|(c, i)| drop(run(&mut p, i, c)));
     let (before, keys) = (p.collections[&1].clone(), p.ids.clone());
@@ -110,8 +110,8 @@ fn applying_again_changes_nothing() {
 
 #[test]
 fn a_dropped_collection_refuses_for_ever() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("", &["a"], 1.0));
     let command = Some(Command::Drop(DropRecords {}));
     let drop = ImageCommand { collection_uid: 1, command, ..ImageCommand::default() }.encode_to_vec().into();
@@ -122,19 +122,19 @@ fn a_dropped_collection_refuses_for_ever() {
 
 #[test]
 fn records_count_only_once_they_are_stored() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("", &["a", "b"], 1.0));
-    insert_into_indexes(&contents, &p.collections, &p.records).unwrap();
-    assert_eq!(contents.collections.live(1).unwrap().index.unindexed(), 2);
-    assert_eq!(contents.collections.stored(1).unwrap().image_count, 0);
-    assert_eq!(contents.collections.digest(&HashMap::new()), digest::Digest::default());
+    insert_into_indexes(&data, &p.collections, &p.records).unwrap();
+    assert_eq!(data.collections.live(1).unwrap().index.unindexed(), 2);
+    assert_eq!(data.collections.stored(1).unwrap().image_count, 0);
+    assert_eq!(data.collections.digest(&HashMap::new()), digest::Digest::default());
 }
 
 #[test]
 fn malformed_commands_are_refused() {
-    let (_dir, contents) = empty();
-    let mut p = PendingChanges::new(&contents);
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
     assert_eq!(run(&mut p, 1, &Bytes::from_static(&[0xff; 7])).refusal(), ImageRefusal::Invalid);
     assert_eq!(run(&mut p, 2, &Bytes::new()).refusal(), ImageRefusal::Invalid);
     run(&mut p, 3, &put("", &["a"], 1.0));

@@ -91,7 +91,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
 const FEW_TOMBSTONES: usize = 64;
 
 fn tombstones(state: &ImageState) -> usize {
-    state.contents().table.prefix(&keys::tombstones(UID)).count()
+    state.data().table.prefix(&keys::tombstones(UID)).count()
 }
 
 /// Opens the state again. The first `left` of `items` must be all that it has.
@@ -125,7 +125,7 @@ fn deleted_images_leave_the_checkpoint() {
     until("the graph has all images", || state.stats().unindexed == 0);
     // The checkpoint has at least the first 2,000 images, so nothing that is left is newer.
     apply(&state, 40, delete(2_000..3_900));
-    let number = || state.contents().collections.live(UID).unwrap().covered.lock().number;
+    let number = || state.data().collections.live(UID).unwrap().covered.lock().number;
     until("a smaller checkpoint replaces it", || number() > 1);
     let state = reopen(state, &dir, &items, 2_000);
 
@@ -158,7 +158,7 @@ fn graphs_use_the_quantization_of_the_collection() {
         Command::Put(put) => Command::Put(PutRecords { quantization: quantization.into(), ..put }),
         other => other,
     };
-    let precision = |state: &ImageState| state.contents().collections.live(UID).unwrap().index.config().precision;
+    let precision = |state: &ImageState| state.data().collections.live(UID).unwrap().index.config().precision;
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items[..2_400].chunks(100)) {
         apply(&state, index, quantized(chunk, Quantization::I8));

@@ -43,7 +43,7 @@ fn forget(until_index: u64) -> (&'static str, Command) {
 
 /// Whether the table has anything of outcomes.
 fn stores_outcomes(state: &ImageState) -> bool {
-    [b"q", b"u"].iter().any(|prefix| state.contents().table.prefix(*prefix).next().is_some())
+    [b"q", b"u"].iter().any(|prefix| state.data().table.prefix(*prefix).next().is_some())
 }
 
 /// Replicas apply entries in chunks of different sizes, restart, and begin with snapshots.
@@ -80,7 +80,7 @@ fn forgotten_outcomes_leave_the_table() {
     // The first request id is used again, before its old outcome is removed.
     apply_all(&state, 1_001, &[forget(1_000), ("0", set_x(2)), ("", set_x(3))]);
     assert!(!state.remembers_outcomes(1_001).unwrap() && state.remembers_outcomes(1_002).unwrap());
-    until("one outcome is left", || state.contents().table.prefix(b"q").count() == 1);
+    until("one outcome is left", || state.data().table.prefix(b"q").count() == 1);
     apply_all(&state, 1_004, &[("0", set_x(2)), forget(1_004)]);
     assert_eq!(axis_of_x(&state), Some(3));
     until("no outcome is left", || !stores_outcomes(&state));
@@ -92,7 +92,7 @@ fn outcomes_of_an_earlier_version_are_found() {
     let state = open(&dir);
     apply_all(&state, 1, &[("r", set_x(1)), ("s", set_x(2))]);
     for added_since in [b"u", crate::images::keys::FORGOTTEN] {
-        state.contents().table.remove_prefix(added_since).unwrap();
+        state.data().table.remove_prefix(added_since).unwrap();
     }
     drop(state);
     let state = open(&dir);

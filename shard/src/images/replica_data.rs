@@ -18,7 +18,7 @@ use super::sequence_lock::SequenceLock;
 use super::slots::Slots;
 use super::state::ImageState;
 use super::{checkpoint, create_time, outcomes};
-use crate::format::{open_message, open_u64, seal};
+use crate::format::{open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::metrics::REPLAYED_IMAGES;
 use crate::store::{Batch, Store, Table};
@@ -29,7 +29,7 @@ use omma_index::{IndexConfig, LiveIndex};
 const MAX_STALE_GENERATIONS: u64 = 16;
 
 /// One generation of a replica's state. Installing a snapshot begins a new generation.
-pub(super) struct Contents {
+pub(super) struct ReplicaData {
     pub(super) generation: u64,
     pub(super) config: ImagesConfig,
     /// Records, collections, outcomes of requests, and what Raft stores.
@@ -75,7 +75,7 @@ pub(super) fn current_generation(store: &Store, group: GroupId) -> Result<u64, S
 /// Makes `generation` the one in use, durably.
 pub(super) fn switch_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.flush()?;
-    store.table(CATALOG)?.insert(group.to_be_bytes(), seal(&generation.to_be_bytes()))?;
+    store.table(CATALOG)?.insert(group.to_be_bytes(), with_checksum(&generation.to_be_bytes()))?;
     Ok(store.flush()?)
 }
 
@@ -107,7 +107,7 @@ pub(super) fn state_table(store: &Store, group: GroupId, generation: u64) -> Res
     Ok(store.table(&state_name(group, generation))?)
 }
 
-impl Contents {
+impl ReplicaData {
     /// Opens or creates a generation.
     pub(super) fn open(
         store: &Store,
@@ -119,7 +119,7 @@ impl Contents {
         let applied = table.get(keys::APPLIED)?.map_or(Ok(0), |v| open_u64("index", &v))?;
         let slots = table.get(keys::SLOTS)?.map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
         let removed = table.get(keys::REMOVED)?.map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
-        let contents = Self {
+        let data = Self {
             generation,
             config: config.clone(),
             checkpoints: checkpoints_of(store, group, generation),
@@ -135,8 +135,8 @@ impl Contents {
             forgotten: AtomicU64::new(outcomes::open_table(&table)?),
             table,
         };
-        contents.open_collections()?;
-        Ok(contents)
+        data.open_collections()?;
+        Ok(data)
     }
 
     fn open_collections(&self) -> Result<(), StateError> {
@@ -159,7 +159,7 @@ impl Contents {
     pub(super) fn apply_removing(&self, mut batch: Batch, bytes: u64) -> Result<(), StateError> {
         if bytes > 0 {
             let total = self.removed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-            batch.insert(keys::REMOVED, seal(&total.to_be_bytes()));
+            batch.insert(keys::REMOVED, with_checksum(&total.to_be_bytes()));
         }
         Ok(self.table.apply(batch)?)
     }
