@@ -21,7 +21,7 @@ struct State {
 
 /// Permission to write a line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Line {
+pub struct LogPermit {
     /// Number of skipped lines of this kind since the last one; `None` if there were none. Log it as the field `skipped`.
     pub skipped: Option<u64>,
 }
@@ -39,11 +39,11 @@ impl LogLimit {
     }
 
     /// Asks for a line about an event; `None` if it must be skipped.
-    pub fn line(&self) -> Option<Line> {
+    pub fn line(&self) -> Option<LogPermit> {
         self.line_at(Instant::now())
     }
 
-    fn line_at(&self, now: Instant) -> Option<Line> {
+    fn line_at(&self, now: Instant) -> Option<LogPermit> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let past = state.at.map_or(0.0, |at| now.saturating_duration_since(at).as_secs_f64());
         state.left = (state.left + past * LINES).min(LINES);
@@ -54,7 +54,7 @@ impl LogLimit {
         }
         state.left -= 1.0;
         let skipped = std::mem::take(&mut state.skipped);
-        Some(Line { skipped: (skipped > 0).then_some(skipped) })
+        Some(LogPermit { skipped: (skipped > 0).then_some(skipped) })
     }
 }
 

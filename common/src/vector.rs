@@ -38,7 +38,7 @@ pub fn to_bytes(vector: &[f32]) -> Bytes {
 pub fn from_bytes(bytes: &[u8]) -> Result<Vec<f32>, InvalidVector> {
     let (numbers, rest) = bytes.as_chunks::<4>();
     if !rest.is_empty() {
-        return Err(InvalidVector(format!("is {} bytes long, which is no multiple of 4", bytes.len())));
+        return Err(InvalidVector(format!("is {} bytes long, which is not a multiple of 4", bytes.len())));
     }
     Ok(numbers.iter().map(|&b| f32::from_le_bytes(b)).collect())
 }

@@ -126,63 +126,65 @@ pub(crate) fn outcome_unknown(error: ApiError) -> ApiError {
     }
 }
 
-/// Calls one group with `call(node, map)`: its leader, or any replica if that is fresh enough.
-pub(crate) async fn read_group<T, F, Fut>(
-    context: &Context,
-    freshness: &Freshness,
-    group: GroupId,
-    budget: RetryBudget,
-    hedge: &HedgeDelay,
-    call: F,
-) -> Result<T, ApiError>
-where
-    T: Message,
-    F: Fn(Arc<NodeClient>, &ClusterMap) -> Fut,
-    Fut: Future<Output = Result<T, CallError>>,
-{
-    let answer = match freshness.needs_leader() {
-        true => call_leader(context.cluster(), group, CallKind::Read, budget.deadline, call).await?,
-        false => call_replica(context.cluster(), group, budget, hedge, call).await?,
-    };
-    context.reserve(&answer)?;
-    Ok(answer)
+/// What the calls of one read have in common.
+pub(crate) struct GroupReader<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) freshness: &'a Freshness,
+    /// When a second replica is asked.
+    pub(crate) hedge: &'a HedgeDelay,
 }
 
-/// Asks every group that has slots with `call(node, map, group)`. `group` is of one map, even if a retry uses a newer
-/// one: each call must ask for its slots, so that every image is in one answer only.
-pub(crate) async fn read_all_groups<T, F, Fut>(
-    context: &Context,
-    freshness: &Freshness,
-    allow_partial: bool,
-    call: F,
-) -> Result<Answers<T>, ApiError>
-where
-    T: Message,
-    F: Fn(Arc<NodeClient>, &ClusterMap, &Group) -> Fut,
-    Fut: Future<Output = Result<T, CallError>>,
-{
-    let (deadline, hedge, call) = (context.deadline, &context.coordinator.search_hedge, &call);
-    let mut backoff = Backoff::in_cluster();
-    loop {
-        let map = context.cluster().map_since(freshness.min_epoch(), deadline).await?;
-        let asked: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
-        let budgets = match allow_partial {
-            true => RetryBudget::shared(deadline, asked.len()),
-            false => asked.iter().map(|_| RetryBudget::independent(deadline)).collect(),
+impl<'a> GroupReader<'a> {
+    /// For reads that take as long as searches.
+    pub(crate) fn new(context: &'a Context, freshness: &'a Freshness) -> Self {
+        Self { context, freshness, hedge: &context.coordinator.search_hedge }
+    }
+
+    /// Calls one group with `call(node, map)`: its leader, or any replica if that is fresh enough.
+    pub(crate) async fn one<T, F, Fut>(&self, group: GroupId, budget: RetryBudget, call: F) -> Result<T, ApiError>
+    where
+        T: Message,
+        F: Fn(Arc<NodeClient>, &ClusterMap) -> Fut,
+        Fut: Future<Output = Result<T, CallError>>,
+    {
+        let cluster = self.context.cluster();
+        let answer = match self.freshness.needs_leader() {
+            true => call_leader(cluster, group, CallKind::Read, budget.deadline, call).await?,
+            false => call_replica(cluster, group, budget, self.hedge, call).await?,
         };
-        let calls = asked.into_iter().zip(budgets).map(|(group, budget)| async move {
-            let call = |node: Arc<NodeClient>, map: &ClusterMap| call(node, map, group);
-            let answer = read_group(context, freshness, group.group_id, budget, hedge, call);
-            let answer = deadline.run("the request to a shard group", answer).await;
-            match answer.flatten() {
-                Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
-                answer => Ok((group.group_id, answer)),
+        self.context.reserve(&answer)?;
+        Ok(answer)
+    }
+
+    /// Asks every group that has slots with `call(node, map, group)`. `group` is of one map, even if a retry uses a newer
+    /// one: each call must ask for its slots, so that every image is in one answer only.
+    pub(crate) async fn all<T, F, Fut>(self, allow_partial: bool, call: F) -> Result<Answers<T>, ApiError>
+    where
+        T: Message,
+        F: Fn(Arc<NodeClient>, &ClusterMap, &Group) -> Fut,
+        Fut: Future<Output = Result<T, CallError>>,
+    {
+        let (reader, cluster, deadline, call) = (&self, self.context.cluster(), self.context.deadline, &call);
+        let mut backoff = Backoff::in_cluster();
+        loop {
+            let map = cluster.map_since(self.freshness.min_epoch(), deadline).await?;
+            let asked: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
+            let budgets = match allow_partial {
+                true => RetryBudget::shared(deadline, asked.len()),
+                false => asked.iter().map(|_| RetryBudget::independent(deadline)).collect(),
+            };
+            let calls = asked.into_iter().zip(budgets).map(|(group, budget)| async move {
+                let answer = reader.one(group.group_id, budget, |node, map| call(node, map, group));
+                match deadline.run("the request to a shard group", answer).await.flatten() {
+                    Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
+                    answer => Ok((group.group_id, answer)),
+                }
+            });
+            // If slots have moved, all groups are asked again, so that nobody waits for the others.
+            let answers = try_join_all(calls).await;
+            if answers.is_ok() || !cluster.wait_for_new_map(&mut backoff, deadline).await {
+                return answers;
             }
-        });
-        // If slots have moved, all groups are asked again, so that nobody waits for the others.
-        let answers = try_join_all(calls).await;
-        if answers.is_ok() || !context.cluster().wait_for_new_map(&mut backoff, deadline).await {
-            return answers;
         }
     }
 }

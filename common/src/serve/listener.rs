@@ -15,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::connection::Connection;
 use super::connection_table::ConnectionTable;
 use super::limits::ConnectionLimits;
-use crate::log_limit::{Line, LogLimit};
+use crate::log_limit::{LogLimit, LogPermit};
 use crate::tls::{MaybeTlsStream, PeerConfigs, PeerKind, Reloadable};
 
 /// Pause after a failed accept, mostly for lack of file descriptors. Connections that end meanwhile free some.
@@ -114,7 +114,7 @@ async fn secure(
     let stream = match accepted.unwrap_or_else(|late| Err(late.into())) {
         Ok(stream) => stream,
         Err(error) => {
-            if let Some(Line { skipped }) = FAILED.line() {
+            if let Some(LogPermit { skipped }) = FAILED.line() {
                 tracing::info!(%address, %error, skipped, "refused a connection: its TLS handshake failed");
             }
             return None;

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::shown_collection_name;
-use omma_common::log_limit::{Line, LogLimit};
+use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use tonic::codegen::http::Request;
 
@@ -51,7 +51,8 @@ impl Drop for AuditEvent<'_> {
         let is_denied = [Reason::Unauthenticated, Reason::PermissionDenied].map(Reason::name).contains(&outcome);
         if !is_denied && is_read(rpc) {
             tracing::debug!(target: "audit", who, address, rpc, collection, outcome);
-        } else if let Some(Line { skipped }) = limit_of_failures(outcome).map_or(Some(Line::default()), LogLimit::line)
+        } else if let Some(LogPermit { skipped }) =
+            limit_of_failures(outcome).map_or(Some(LogPermit::default()), LogLimit::line)
         {
             tracing::info!(target: "audit", who, address, rpc, collection, outcome, skipped);
         }

@@ -99,7 +99,7 @@ impl RequestMemory {
 
 /// Reserves memory for each message of a request body as soon as its length is known.
 pub(super) fn reserving(body: Body, memory: RequestMemory, limits: &ClientLimits) -> Body {
-    let mut messages = Messages { memory, largest: limits.largest_message, header: Vec::new(), missing: 0 };
+    let mut messages = MessageScanner { memory, largest: limits.largest_message, header: Vec::new(), missing: 0 };
     let frames = BodyStream::new(body).map(move |frame| {
         let frame = frame?;
         frame.data_ref().map_or(Ok(()), |bytes| messages.reserve(bytes)).map_err(|error| error.to_status())?;
@@ -109,7 +109,7 @@ pub(super) fn reserving(body: Body, memory: RequestMemory, limits: &ClientLimits
 }
 
 /// Finds the messages in the bytes of a request body.
-struct Messages {
+struct MessageScanner {
     memory: RequestMemory,
     /// Largest message; the transport refuses larger ones.
     largest: usize,
@@ -119,7 +119,7 @@ struct Messages {
     missing: usize,
 }
 
-impl Messages {
+impl MessageScanner {
     fn reserve(&mut self, mut bytes: &[u8]) -> Result<(), ApiError> {
         while !bytes.is_empty() {
             let part = if self.missing > 0 { self.missing } else { MESSAGE_HEADER_BYTES - self.header.len() };

@@ -42,7 +42,7 @@ pub(super) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
                 refresh_map(&context).await;
                 return Ok(pb::SetAliasResponse { alias: Some(pb::Alias { name, collection }), previous_collection });
             }
-            // Somebody else has just changed it: the rights may be others now.
+            // Somebody else has just changed the alias, so the rights are checked again.
             Err(MetadataRefusal::StaleEpoch) => {}
             Err(refusal @ MetadataRefusal::CollectionExists) => return Err(refused(refusal, &name)),
             Err(MetadataRefusal::TooManyAliases) => {

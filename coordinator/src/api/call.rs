@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::log_limit::{Line, LogLimit};
+use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::telemetry;
 use omma_proto::RpcStatus;
@@ -68,7 +68,7 @@ impl Api {
         let serve = |context: Context, message: Req| async move {
             let message = Arc::new(message);
             let Scope::CollectionOrAlias(name) = message.scope() else {
-                return Err(ApiError::new(Reason::Internal, "the message is about no collection"));
+                return Err(ApiError::new(Reason::Internal, "the request names no collection"));
             };
             validate::collection_name("collection", name)?;
             validate::part_count(&*message, &context.coordinator.limits)?;
@@ -131,7 +131,7 @@ impl Context {
         self.delay_refusal(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RefusalCost::Bytes)).await;
     }
 
-    /// Holds back a response that cost so much, but no longer than half of the time that is left.
+    /// Delays a refusal according to its cost, by half of the time that is left at most.
     pub(super) async fn delay_refusal(&self, cost: Option<RefusalCost>) {
         let delay = self.refusal_delay(cost);
         if !delay.is_zero() {
@@ -157,7 +157,7 @@ fn log(rpc: &'static str, took: Duration, error: Option<&ApiError>) {
     match error {
         None => tracing::debug!(rpc, millis, trace_id, "answered"),
         Some(e) if matches!(e.reason, Reason::Internal | Reason::DataLoss) => {
-            if let Some(Line { skipped }) = FAILURES.line() {
+            if let Some(LogPermit { skipped }) = FAILURES.line() {
                 tracing::warn!(rpc, millis, trace_id, reason = e.reason.name(), error = %e, skipped, "failed");
             }
         }

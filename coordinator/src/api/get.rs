@@ -14,7 +14,7 @@ use super::validate;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::node_client::NodeClient;
-use crate::router::{read_group, slots_moved};
+use crate::router::{GroupReader, slots_moved};
 use crate::scatter::freshness::Freshness;
 use crate::scatter::retry_budget::RetryBudget;
 
@@ -72,7 +72,8 @@ async fn images(
     request: &pb::BatchGetImagesRequest,
     freshness: &Freshness,
 ) -> Result<Vec<pb::Image>, ApiError> {
-    let (deadline, hedge) = (context.deadline, &context.coordinator.lookup_hedge);
+    let (deadline, reader) =
+        (context.deadline, GroupReader { context, freshness, hedge: &context.coordinator.lookup_hedge });
     let mut backoff = Backoff::in_cluster();
     let answers = loop {
         let map = context.cluster().map_since(freshness.min_epoch(), deadline).await?;
@@ -93,7 +94,7 @@ async fn images(
                 };
                 async move { node.get_images(deadline, request).await }
             };
-            read_group(context, freshness, group, RetryBudget::independent(deadline), hedge, call)
+            reader.one(group, RetryBudget::independent(deadline), call)
         });
         let answers = try_join_all(calls).await;
         let moved = answers.as_ref().is_err_and(slots_moved);

@@ -16,7 +16,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason, metadata_of, reason_of};
 use omma_common::fair::QuotaGuard;
 use omma_common::limits::{DEFAULT_DEADLINE_SECONDS, MAX_MESSAGE_BYTES};
-use omma_common::log_limit::{Line, LogLimit};
+use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::telemetry;
 use omma_proto::v1 as pb;
@@ -337,7 +337,7 @@ impl Drop for Ingest {
         static ENDED: LogLimit = LogLimit::new();
         let millis = self.begun.elapsed().as_secs_f64() * 1e3;
         let (answered, unanswered) = (self.answered, self.writes.len());
-        if let Some(Line { skipped }) = ENDED.line() {
+        if let Some(LogPermit { skipped }) = ENDED.line() {
             self.span.in_scope(|| tracing::info!(millis, answered, unanswered, skipped, "ingest stream ended"));
         }
         // The client is gone, but running writes may still take effect.

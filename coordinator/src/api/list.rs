@@ -14,7 +14,7 @@ use prost::Message;
 use super::{filter, pages, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::router::read_all_groups;
+use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 
 /// A page ends once its images have this many bytes.
@@ -51,7 +51,7 @@ pub(super) async fn list_images(
         ApiError::field("page_token", problem)
     })?;
     let (count, deadline) = (pages::size(request.page_size)?, context.deadline);
-    let found = read_all_groups(&context, &freshness, false, |node, map, group| {
+    let found = GroupReader::new(&context, &freshness).all(false, |node, map, group| {
         let request = node::ListGroupRequest {
             target: Some(collection.target(group.group_id, map)),
             filter: request.filter.clone(),
@@ -135,7 +135,7 @@ pub(super) async fn count(
     attributes: &[String],
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let counts = read_all_groups(context, freshness, false, |node, map, group| {
+    let counts = GroupReader::new(context, freshness).all(false, |node, map, group| {
         let request = node::CountGroupRequest {
             target: Some(collection.target(group.group_id, map)),
             filter: filter.cloned(),

@@ -16,7 +16,7 @@ use super::{Api, RpcResult, filter, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
-use crate::router::read_all_groups;
+use crate::router::GroupReader;
 use crate::scatter::coverage::time_for_groups;
 use crate::scatter::merge::{EncodedQuery, RequestOptions, merge_answers};
 use crate::scatter::preference::with_preferred;
@@ -132,7 +132,7 @@ async fn search_groups(
     let (context, freshness) = (&context.with_deadline(deadline), &options.freshness);
     let (begun, sent) = (Instant::now(), with_preferred(queries));
     let count = sent.len();
-    let answers = read_all_groups(context, freshness, options.allow_partial, |node, map, group| {
+    let answers = GroupReader::new(context, freshness).all(options.allow_partial, |node, map, group| {
         let id = group.group_id;
         let request = node::SearchGroupRequest {
             target: Some(collection.target(id, map)),

@@ -16,7 +16,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
 use super::get::stored_embedding;
-use super::validate::{self, Part};
+use super::validate::{self, QueryTerm};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::error::{CallError, RetryAction};
@@ -37,8 +37,8 @@ pub(super) struct TargetResolver<'a> {
 
 impl TargetResolver<'_> {
     /// Finds the embedding of each part and adds them up by weight.
-    pub(super) async fn resolve(&self, path: &str, mut parts: Vec<Part>) -> Result<EncodedQuery, ApiError> {
-        if let [Part { weight: 1.0, .. }] = parts[..]
+    pub(super) async fn resolve(&self, path: &str, mut parts: Vec<QueryTerm>) -> Result<EncodedQuery, ApiError> {
+        if let [QueryTerm { weight: 1.0, .. }] = parts[..]
             && let Some(part) = parts.pop()
         {
             let encoded = Box::pin(self.part(part)).await?;
@@ -82,7 +82,7 @@ impl TargetResolver<'_> {
         Ok(EncodedQuery { embedding: vector::to_bytes(&vec![value; dimension]), ..encoded })
     }
 
-    async fn part(&self, Part { field, target, .. }: Part) -> Result<EncodedQuery, ApiError> {
+    async fn part(&self, QueryTerm { field, target, .. }: QueryTerm) -> Result<EncodedQuery, ApiError> {
         let Self { context, collection, freshness } = *self;
         match target {
             Target::Embedding(mut embedding) => {

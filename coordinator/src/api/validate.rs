@@ -16,7 +16,7 @@ pub(crate) use self::images::{
 };
 pub(crate) use self::reads::{accuracy, freshness, group_by, k, min_score, query_count};
 pub(crate) use self::spaces::{encodable, quantization, vector_space};
-pub(crate) use self::targets::{Part, target_parts};
+pub(crate) use self::targets::{QueryTerm, target_parts};
 use crate::config::Limits;
 
 /// Most problems in one error.

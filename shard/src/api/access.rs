@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::log_limit::{Line, LogLimit};
+use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::tls::PeerKind::{self, Coordinator, Shard};
 use tonic::body::Body;
@@ -50,7 +50,7 @@ pub(super) async fn answer(
         return routes.oneshot(request).await;
     }
     let (address, holder) = (info.map(|info| info.address), kind.map_or("no peer's", PeerKind::uri));
-    if let Some(Line { skipped }) = REFUSALS.line() {
+    if let Some(LogPermit { skipped }) = REFUSALS.line() {
         tracing::warn!(?address, holder, path, skipped, "refused a call that the caller's certificate does not allow");
     }
     let message = format!("the caller's certificate ({holder}) does not allow {path}");

@@ -17,14 +17,18 @@ const MAX_WEIGHT: f32 = 100.0;
 
 /// One part of a target, with its field in the request.
 #[derive(Debug)]
-pub(crate) struct Part {
+pub(crate) struct QueryTerm {
     pub(crate) field: String,
     pub(crate) weight: f32,
     pub(crate) target: Target,
 }
 
 /// Splits a target into parts, and checks them as far as possible without the collection. `path` is the query's field.
-pub(crate) fn target_parts(path: &str, target: Option<QueryTarget>, limits: &Limits) -> Result<Vec<Part>, ApiError> {
+pub(crate) fn target_parts(
+    path: &str,
+    target: Option<QueryTarget>,
+    limits: &Limits,
+) -> Result<Vec<QueryTerm>, ApiError> {
     const ONE_OF: &str = "has neither a picture nor a text nor an embedding nor an image_id";
     let single = |target| vec![(path.to_owned(), 1.0, Some(target))];
     let parts = match target {
@@ -62,7 +66,7 @@ pub(crate) fn target_parts(path: &str, target: Option<QueryTarget>, limits: &Lim
             // It needs the collection's dimension.
             Target::Embedding(_) => {}
         }
-        Ok(Part { field, weight, target })
+        Ok(QueryTerm { field, weight, target })
     };
     parts.into_iter().map(check).collect()
 }
