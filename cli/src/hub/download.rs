@@ -41,7 +41,7 @@ pub(super) async fn download(
     }
     let mut pause = FIRST_PAUSE;
     for attempt in 1.. {
-        match go_on(client, url, file, &part, before, progress).await {
+        match resume(client, url, file, &part, before, progress).await {
             Ok(()) => break,
             Err(CliError::Unavailable(_)) if attempt < ATTEMPTS => {
                 tokio::time::sleep(pause).await;
@@ -54,7 +54,7 @@ pub(super) async fn download(
 }
 
 /// Appends the missing bytes to `part`, and checks the whole file.
-async fn go_on(
+async fn resume(
     client: &HttpClient,
     url: &str,
     file: &HubFile,

@@ -39,7 +39,7 @@ pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &s
         let (is_same, depth) = match folder.starts_with(&indexed) {
             true if indexed == folder => (true, indexed.components().count()),
             true => (base_folder(collection, source, &former)? == indexed, indexed.components().count()),
-            false => (is_now(&record, &former, &folder), 0),
+            false => (looks_moved_to(&record, &former, &folder), 0),
         };
         let time = record.metadata().and_then(|metadata| metadata.modified()).ok();
         is_same.then_some((depth, time, former))
@@ -49,8 +49,8 @@ pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &s
     records.filter_map(|entry| former(entry.path())).max().map(|(_, _, former)| former)
 }
 
-/// Whether `folder` has at least half of the files of a record, which is of a folder that is gone.
-fn is_now(record: &Path, prefix: &str, folder: &Path) -> bool {
+/// Whether the folder of `record`, which is gone, seems to have moved to `folder`: at least half of its files are there.
+fn looks_moved_to(record: &Path, prefix: &str, folder: &Path) -> bool {
     let text = std::fs::read_to_string(record).ok();
     let Some(record) = text.as_deref().and_then(parse) else { return false };
     let file = |id: &String| {

@@ -108,8 +108,8 @@ impl WebClient {
                 (status, Some(to)) if status.is_redirection() => url = url.join(&to).map_err(unusable)?,
                 (status, _) if status.is_success() => return picture(answer).await.map(Some),
                 (status, _) => {
-                    let may_pass = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
-                    let error = if may_pass { FetchError::Passing } else { FetchError::Lasting };
+                    let is_retryable = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
+                    let error = if is_retryable { FetchError::Passing } else { FetchError::Lasting };
                     return Err(error(format!("the server answered {status}")));
                 }
             }

@@ -66,7 +66,7 @@ impl Driver {
             }
             let Err(error) = self.serve(&mut images).await else { return };
             self.failures += 1;
-            if self.failures > self.options.reconnects || !may_pass(&error) {
+            if self.failures > self.options.reconnects || !is_retryable(&error) {
                 return self.give_up(error).await;
             }
             let wait = error.retry_after().unwrap_or_default().max(self.backoff.next_wait());
@@ -178,7 +178,7 @@ fn reconnect_backoff() -> Backoff {
 
 /// Whether to open the stream again after `error`. Proxies and dying servers may return any error, so only errors that
 /// would certainly occur again are final.
-fn may_pass(error: &ClientError) -> bool {
+fn is_retryable(error: &ClientError) -> bool {
     use tonic::Code::{Aborted, Cancelled, DeadlineExceeded, Internal, ResourceExhausted, Unavailable, Unknown};
     match (error.origin(), error.reason()) {
         (Origin::Transport, _) => true,
@@ -222,11 +222,11 @@ mod tests {
     #[test]
     fn a_stream_that_is_refused_is_not_opened_again() {
         let of = |reason| ClientError::from(ApiError::new(reason, "x").to_status());
-        assert!(!may_pass(&of(Reason::CollectionNotFound)));
-        assert!(may_pass(&of(Reason::ShuttingDown)));
-        assert!(may_pass(&ClientError::transport(TransportFailure::Broken, "reset")));
-        assert!(may_pass(&tonic::Status::cancelled("gone").into()));
-        assert!(may_pass(&tonic::Status::unknown("h2 protocol error").into()));
-        assert!(!may_pass(&tonic::Status::permission_denied("no").into()));
+        assert!(!is_retryable(&of(Reason::CollectionNotFound)));
+        assert!(is_retryable(&of(Reason::ShuttingDown)));
+        assert!(is_retryable(&ClientError::transport(TransportFailure::Broken, "reset")));
+        assert!(is_retryable(&tonic::Status::cancelled("gone").into()));
+        assert!(is_retryable(&tonic::Status::unknown("h2 protocol error").into()));
+        assert!(!is_retryable(&tonic::Status::permission_denied("no").into()));
     }
 }

@@ -34,14 +34,14 @@ impl Type {
     }
 
     /// Notations for this type, the usual one first.
-    pub(super) fn readings(self) -> Vec<Reading> {
-        Reading::value_variants().iter().copied().filter(|reading| reading.kind() == self).collect()
+    pub(super) fn readings(self) -> Vec<CellFormat> {
+        CellFormat::value_variants().iter().copied().filter(|reading| reading.kind() == self).collect()
     }
 }
 
 /// Notation of a column. All its cells have the same. From narrow to wide: the first one that fits all cells is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Reading {
+pub(super) enum CellFormat {
     Integer,
     /// 1234.5
     Float,
@@ -63,7 +63,7 @@ pub(super) enum Reading {
     Strings,
 }
 
-impl Reading {
+impl CellFormat {
     pub(super) fn kind(self) -> Type {
         match self {
             Self::Integer => Type::Integer,
@@ -80,27 +80,29 @@ impl Reading {
 const BETWEEN_STRINGS: char = ';';
 
 /// Parses a cell; `None` if it has another notation.
-pub(super) fn value(cell: &str, reading: Reading) -> Option<AttributeValue> {
+pub(super) fn value(cell: &str, reading: CellFormat) -> Option<AttributeValue> {
     match reading {
-        Reading::String => Some(string(cell)),
-        Reading::Integer => cell.parse().ok().map(integer),
-        Reading::Float => number(cell),
-        Reading::DecimalComma => {
+        CellFormat::String => Some(string(cell)),
+        CellFormat::Integer => cell.parse().ok().map(integer),
+        CellFormat::Float => number(cell),
+        CellFormat::DecimalComma => {
             let (whole, fraction) = cell.rsplit_once(',').unwrap_or((cell, "0"));
             number(&format!("{}.{fraction}", ungrouped(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?))
         }
-        Reading::CommaGroups => {
+        CellFormat::CommaGroups => {
             let (whole, fraction) = cell.split_once('.').unwrap_or((cell, "0"));
             number(&format!("{}.{fraction}", ungrouped(whole, &[',', '\'', '’'])?))
         }
-        Reading::Bool if cell.eq_ignore_ascii_case("true") => Some(boolean(true)),
-        Reading::Bool if cell.eq_ignore_ascii_case("false") => Some(boolean(false)),
-        Reading::Bool => None,
-        Reading::YearFirst | Reading::DayFirst | Reading::MonthFirst => {
+        CellFormat::Bool if cell.eq_ignore_ascii_case("true") => Some(boolean(true)),
+        CellFormat::Bool if cell.eq_ignore_ascii_case("false") => Some(boolean(false)),
+        CellFormat::Bool => None,
+        CellFormat::YearFirst | CellFormat::DayFirst | CellFormat::MonthFirst => {
             parse_timestamp(&Moment::parse(cell)?.in_full(reading)?).map(timestamp)
         }
-        Reading::List => list(cell).map(strings),
-        Reading::Strings => Some(strings(cell.split(BETWEEN_STRINGS).map(str::trim).filter(|part| !part.is_empty()))),
+        CellFormat::List => list(cell).map(strings),
+        CellFormat::Strings => {
+            Some(strings(cell.split(BETWEEN_STRINGS).map(str::trim).filter(|part| !part.is_empty())))
+        }
     }
 }
 
@@ -201,12 +203,12 @@ impl<'a> Moment<'a> {
     }
 
     /// Converts it to RFC 3339.
-    fn in_full(&self, reading: Reading) -> Option<String> {
+    fn in_full(&self, reading: CellFormat) -> Option<String> {
         let [a, b, c] = self.date;
         let (year, month, day) = match (reading, self.between) {
-            (Reading::YearFirst, between) if a.len() == 4 || between == '/' => (a, b, c),
-            (Reading::DayFirst, '.' | '/' | '-') => (c, b, a),
-            (Reading::MonthFirst, '/' | '-') => (c, a, b),
+            (CellFormat::YearFirst, between) if a.len() == 4 || between == '/' => (a, b, c),
+            (CellFormat::DayFirst, '.' | '/' | '-') => (c, b, a),
+            (CellFormat::MonthFirst, '/' | '-') => (c, a, b),
             _ => return None,
         };
         let digits =
@@ -250,19 +252,19 @@ mod tests {
     #[test]
     fn numbers_are_written_in_three_ways() {
         for (cell, reading, expected) in [
-            ("1234.5", Reading::Float, Some(1234.5)),
-            ("1,5", Reading::Float, None),
-            ("inf", Reading::Float, None),
-            ("1,5", Reading::DecimalComma, Some(1.5)),
-            ("-1.234.567,5", Reading::DecimalComma, Some(-1_234_567.5)),
-            ("1\u{202f}234", Reading::DecimalComma, Some(1234.0)),
-            ("1,2E+05", Reading::DecimalComma, Some(120_000.0)),
-            ("1.5", Reading::DecimalComma, None),
-            ("1,2,3", Reading::DecimalComma, None),
-            ("1,234.5", Reading::CommaGroups, Some(1234.5)),
-            ("1'234.50", Reading::CommaGroups, Some(1234.5)),
-            ("1,5", Reading::CommaGroups, None),
-            ("", Reading::DecimalComma, None),
+            ("1234.5", CellFormat::Float, Some(1234.5)),
+            ("1,5", CellFormat::Float, None),
+            ("inf", CellFormat::Float, None),
+            ("1,5", CellFormat::DecimalComma, Some(1.5)),
+            ("-1.234.567,5", CellFormat::DecimalComma, Some(-1_234_567.5)),
+            ("1\u{202f}234", CellFormat::DecimalComma, Some(1234.0)),
+            ("1,2E+05", CellFormat::DecimalComma, Some(120_000.0)),
+            ("1.5", CellFormat::DecimalComma, None),
+            ("1,2,3", CellFormat::DecimalComma, None),
+            ("1,234.5", CellFormat::CommaGroups, Some(1234.5)),
+            ("1'234.50", CellFormat::CommaGroups, Some(1234.5)),
+            ("1,5", CellFormat::CommaGroups, None),
+            ("", CellFormat::DecimalComma, None),
         ] {
             assert_eq!(value(cell, reading), expected.map(float), "{cell} {reading:?}");
         }
@@ -270,7 +272,7 @@ mod tests {
 
     #[test]
     fn lists_are_those_of_programs() {
-        let of = |cell| value(cell, Reading::List);
+        let of = |cell| value(cell, CellFormat::List);
         assert_eq!(of(r#"["cat", "it's", 5]"#), Some(strings(["cat", "it's", "5"])));
         assert_eq!((of("['cat', 'dog']"), of("[]")), (Some(strings(["cat", "dog"])), Some(strings([""; 0]))));
         assert_eq!([of("[cat]"), of("cat"), of(r#"[["cat"]]"#)], [None, None, None]);
@@ -298,29 +300,29 @@ mod tests {
             omma_client::proto::attribute_value::Kind::TimestampValue(time) => Some(time.seconds),
             _ => None,
         };
-        let half_past_noon = seconds("2024-05-01T12:30:00Z", Reading::YearFirst);
+        let half_past_noon = seconds("2024-05-01T12:30:00Z", CellFormat::YearFirst);
         assert_eq!(half_past_noon, Some(1_714_566_600));
         for (cell, reading) in [
-            ("2024-05-01 12:30:00", Reading::YearFirst),
-            ("2024:05:01 12:30:00", Reading::YearFirst),
-            ("2024-05-01T12:30", Reading::YearFirst),
-            ("2024/5/1 12:30:00.000", Reading::YearFirst),
-            ("2024:05:01 14:30:00+02:00", Reading::YearFirst),
-            ("2024-05-01 14:30:00+02", Reading::YearFirst),
-            ("2024-05-01 12:30:00 UTC", Reading::YearFirst),
-            ("01.05.2024 12:30", Reading::DayFirst),
-            ("1/5/2024 12:30", Reading::DayFirst),
-            ("5/1/2024 12:30", Reading::MonthFirst),
-            ("5/1/2024 12:30 PM", Reading::MonthFirst),
-            ("2024-05-01 12:30:00 p.m.", Reading::YearFirst),
-            ("1.5.24 12:30", Reading::DayFirst),
-            ("5/1/24 12:30 PM", Reading::MonthFirst),
+            ("2024-05-01 12:30:00", CellFormat::YearFirst),
+            ("2024:05:01 12:30:00", CellFormat::YearFirst),
+            ("2024-05-01T12:30", CellFormat::YearFirst),
+            ("2024/5/1 12:30:00.000", CellFormat::YearFirst),
+            ("2024:05:01 14:30:00+02:00", CellFormat::YearFirst),
+            ("2024-05-01 14:30:00+02", CellFormat::YearFirst),
+            ("2024-05-01 12:30:00 UTC", CellFormat::YearFirst),
+            ("01.05.2024 12:30", CellFormat::DayFirst),
+            ("1/5/2024 12:30", CellFormat::DayFirst),
+            ("5/1/2024 12:30", CellFormat::MonthFirst),
+            ("5/1/2024 12:30 PM", CellFormat::MonthFirst),
+            ("2024-05-01 12:30:00 p.m.", CellFormat::YearFirst),
+            ("1.5.24 12:30", CellFormat::DayFirst),
+            ("5/1/24 12:30 PM", CellFormat::MonthFirst),
         ] {
             assert_eq!(seconds(cell, reading), half_past_noon, "{cell}");
         }
-        assert_eq!(seconds("5/2/2024 12:30 AM", Reading::MonthFirst), half_past_noon.map(|noon| noon + 12 * 3600));
-        assert_eq!(seconds("5/1/2024 13:30 PM", Reading::MonthFirst), None);
-        assert_eq!(seconds("2024-05-01", Reading::YearFirst), seconds("2024-05-01 00:00:00", Reading::YearFirst));
+        assert_eq!(seconds("5/2/2024 12:30 AM", CellFormat::MonthFirst), half_past_noon.map(|noon| noon + 12 * 3600));
+        assert_eq!(seconds("5/1/2024 13:30 PM", CellFormat::MonthFirst), None);
+        assert_eq!(seconds("2024-05-01", CellFormat::YearFirst), seconds("2024-05-01 00:00:00", CellFormat::YearFirst));
         for bad in [
             "",
             "2024",
@@ -332,7 +334,7 @@ mod tests {
             "10.0.0.1",
             "24-05-01",
         ] {
-            assert_eq!(seconds(bad, Reading::YearFirst), None, "{bad}");
+            assert_eq!(seconds(bad, CellFormat::YearFirst), None, "{bad}");
         }
     }
 }

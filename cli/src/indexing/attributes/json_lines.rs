@@ -6,7 +6,7 @@ use omma_client::attributes::{boolean, float, integer, string, strings};
 use omma_client::proto::AttributeValue;
 use serde_json::Value;
 
-use super::cells::{Reading, Type, value};
+use super::cells::{CellFormat, Type, value};
 use super::odd_values::OddValues;
 use super::{AsText, Attributes, Table, keep, split_name, type_name};
 
@@ -34,7 +34,7 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
         keep(&mut named, id, attributes, line)?;
     }
     let understood = Some(understood(&named, as_text)).filter(|text| !text.is_empty());
-    Ok(Table { odd: odd.among(&named)?, named, understood })
+    Ok(Table { odd: odd.summarise(&named)?, named, understood })
 }
 
 /// One sentence on the types of each attribute.
@@ -57,7 +57,7 @@ fn understood(named: &[(String, Attributes)], as_text: &AsText) -> String {
 
 fn from_json(json: &Value, kind: Option<Type>) -> Option<AttributeValue> {
     match (json, kind) {
-        (Value::String(text), None) => value(text, Reading::String),
+        (Value::String(text), None) => value(text, CellFormat::String),
         (Value::String(text), Some(kind)) => kind.readings().into_iter().find_map(|reading| value(text, reading)),
         (Value::Bool(b), None | Some(Type::Bool)) => Some(boolean(*b)),
         (Value::Number(n), Some(Type::Float)) => n.as_f64().map(float),

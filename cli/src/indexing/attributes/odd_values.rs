@@ -15,7 +15,7 @@ impl OddValues {
     }
 
     /// Sums them up. Fails if `named` has no other value of an attribute: its type is wrong then, not a few cells.
-    pub(super) fn among(self, named: &[(String, Attributes)]) -> Result<Examples, String> {
+    pub(super) fn summarise(self, named: &[(String, Attributes)]) -> Result<Examples, String> {
         let mut all = Examples::default();
         for (attribute, odd) in self.0 {
             if !named.iter().any(|(_, attributes)| attributes.contains_key(&attribute)) {

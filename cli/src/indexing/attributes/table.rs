@@ -79,7 +79,7 @@ pub(super) fn parse(text: &str, as_text: &AsText) -> Result<Table, String> {
     if nameless.count > 0 {
         understood += &format!("; left out: {}", nameless.describe("row without an id", "rows without an id"));
     }
-    Ok(Table { odd: odd.among(&named)?, named, understood: Some(understood) })
+    Ok(Table { odd: odd.summarise(&named)?, named, understood: Some(understood) })
 }
 
 /// Sets the line of each row. The reader names the line before if a row follows an empty line or a line break of two

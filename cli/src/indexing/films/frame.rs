@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 /// Largest accepted frame, in bytes. ffmpeg is told to write smaller ones.
 const MOST_BYTES: usize = 64 << 20;
 const QUALITY: u8 = 85;
-/// Rows and columns of a [`Look`].
+/// Rows and columns of a [`FrameSignature`].
 const CELLS: usize = 16;
 /// Least difference of a cell's red, green or blue, of 255, between frames that differ.
 const DIFFERENCE: u8 = 6;
@@ -21,9 +21,9 @@ pub(super) struct RawFrame {
 
 /// Mean colours of 16 x 16 parts of a frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Look([[u8; 3]; CELLS * CELLS]);
+pub(super) struct FrameSignature([[u8; 3]; CELLS * CELLS]);
 
-impl Look {
+impl FrameSignature {
     /// Whether no part differs visibly.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.0.as_flattened().iter().zip(other.0.as_flattened()).all(|(one, other)| one.abs_diff(*other) < DIFFERENCE)
@@ -60,7 +60,7 @@ impl RawFrame {
         }
     }
 
-    pub(super) fn look(&self) -> Look {
+    pub(super) fn look(&self) -> FrameSignature {
         let (width, height) = (self.width as usize, self.height as usize);
         let mut sums = [([0u32; 3], 0u32); CELLS * CELLS];
         // Every second row and column is enough.
@@ -71,7 +71,7 @@ impl RawFrame {
                 cell.1 += 1;
             }
         }
-        Look(sums.map(|(sum, count)| sum.map(|sum| (sum / count.max(1)) as u8)))
+        FrameSignature(sums.map(|(sum, count)| sum.map(|sum| (sum / count.max(1)) as u8)))
     }
 
     pub(super) fn jpeg(&self) -> Result<Bytes, String> {

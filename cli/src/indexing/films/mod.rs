@@ -15,7 +15,7 @@ use bytes::Bytes;
 use tokio::io::BufReader;
 use tokio::process::{Child, ChildStdout, Command};
 
-use frame::{Look, RawFrame};
+use frame::{FrameSignature, RawFrame};
 use messages::Messages;
 
 /// Chooses frames and logs their times. A cut changes 30 % of the picture. Cuts are looked for in 8 frames a second, of
@@ -86,7 +86,7 @@ pub(super) struct Film {
     frames: BufReader<ChildStdout>,
     messages: Messages,
     /// The last frame: its time and its look.
-    last: Option<(f64, Look)>,
+    last: Option<(f64, FrameSignature)>,
 }
 
 impl Film {
