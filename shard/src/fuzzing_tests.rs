@@ -80,7 +80,7 @@ fn every_seed_is_harmless() {
 fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let mut seeds = Vec::new();
     for precision in 0..3u8 {
-        seeds.push(("graph", [vec![storage], a_graph(precision)].concat()));
+        seeds.push(("graph", [vec![precision], a_graph(precision)].concat()));
     }
     seeds.extend(pictures().into_iter().map(|bytes| ("picture", bytes)));
     seeds.push(("attributes", an_attribute_index()));

@@ -255,7 +255,7 @@ impl<'a> Walk<'a> {
             return new;
         }
         if !kind.is_symlink() {
-            match entry.metadata() {
+            match path.symlink_metadata() {
                 Ok(metadata) if metadata.is_file() => self.file(relative, path, &metadata),
                 // Pipes, sockets and devices.
                 Ok(_) => {}

@@ -20,7 +20,7 @@ pub(super) const IDLE_TIME: Duration = Duration::from_secs(5);
 static RUNNING: AtomicBool = AtomicBool::new(false);
 
 /// Whether a compaction is due: a third of the table's bytes were removed since the last one. So an idle table takes at most
-/// one and a half times the space of its data.
+/// one and a half times the space of its contents.
 fn is_due(removed: u64, table: u64) -> bool {
     removed >= (table / 3).max(MIN_REMOVED)
 }
@@ -52,7 +52,7 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
     let (table, data) = (data.table.clone(), Arc::downgrade(data));
     let compact = move || {
         let begun = Instant::now();
-        match table.compact().and_then(|()| data.upgrade().map_or(Ok(()), |contents| subtract(&data, removed))) {
+        match table.compact().and_then(|()| data.upgrade().map_or(Ok(()), |data| subtract(&data, removed))) {
             Ok(()) => tracing::info!(took = ?begun.elapsed(), "reclaimed the disk space of removed images"),
             Err(error) => tracing::error!(%error, "cannot reclaim the disk space of removed images"),
         }

@@ -1,7 +1,7 @@
 //! Stores the parts of a checkpoint in a sled store that is written once. This is the only file that names sled.
 //!
 //! sled hangs, or allocates memory without bound, on damaged files. So the digest of its large files is checked before
-//! sled opens them. sled rewrites its few small files whenever it opens a store, so their data are kept with the
+//! sled opens them. sled rewrites its few small files whenever it opens a store, so their contents are kept with the
 //! digest and restored each time.
 
 use std::fs::{self, File};
@@ -139,7 +139,7 @@ fn is_large(folder: &Path, file: &Path) -> bool {
     file.starts_with(folder.join(LARGE))
 }
 
-/// Digest of the names and data of all large files.
+/// Digest of the names and contents of all large files.
 fn digest(folder: &Path) -> Result<Vec<u8>> {
     let mut hasher = Xxh3::new();
     for file in files(&folder.join(LARGE))? {

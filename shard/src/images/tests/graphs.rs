@@ -163,17 +163,17 @@ fn graphs_use_the_quantization_of_the_collection() {
     for (index, chunk) in (1..).zip(items[..2_400].chunks(100)) {
         apply(&state, index, quantized(chunk, Quantization::I8));
     }
-    assert_eq!(storage(&state), Precision::I8);
+    assert_eq!(precision(&state), Precision::I8);
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     let covered = state.stats().checkpoint;
     state.flush().unwrap();
     drop(state);
 
     let state = open(&dir);
-    assert!(storage(&state) == Precision::I8 && state.stats().checkpoint >= covered);
+    assert!(precision(&state) == Precision::I8 && state.stats().checkpoint >= covered);
     // An older coordinator does not know quantization: the collection keeps its own.
     apply(&state, 25, quantized(&items[2_400..], Quantization::Unspecified));
-    assert_eq!(storage(&state), Precision::I8);
+    assert_eq!(precision(&state), Precision::I8);
     for (id, v) in items.iter().step_by(83) {
         let hit = &state.search(UID, v, 1, false).unwrap()[0];
         assert!(hit.id == *id && (hit.score - 1.0).abs() < 1e-5, "{hit:?} for {id}: ranked by the stored embedding");
@@ -183,5 +183,5 @@ fn graphs_use_the_quantization_of_the_collection() {
     let follower = open(&other);
     let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
-    assert_eq!(storage(&follower), Precision::I8);
+    assert_eq!(precision(&follower), Precision::I8);
 }
