@@ -50,7 +50,7 @@ fn check(history: &mut History, state: &ImageState) {
     for i in 0..30 {
         let filter = filter(&mut history.rng, i % 3);
         let satisfying = || history.model.iter().filter(|(_, (_, attributes))| matches(&filter, attributes));
-        let (count, prefix) = (history.rng.clone().random_range(1..40), ["", "i1", "i25"][i % 3]);
+        let (count, prefix) = (history.rng.random_range(1..40), ["", "i1", "i25"][i % 3]);
         let by_id = ListOptions { filter: Some(&filter), id_prefix: prefix, count, ..ListOptions::default() };
         let want: Vec<_> = satisfying().map(|(id, _)| id.clone()).filter(|id| id.starts_with(prefix)).collect();
         assert_eq!(listed(state, &by_id), want, "{filter:?}");
