@@ -365,7 +365,7 @@ pub enum Quantization {
     Unspecified = 0,
     /// The same as F16, which finds as much.
     F32 = 1,
-    /// 2 bytes per dimension.
+    /// 2 bytes per dimension, as scaled 16-bit integers.
     F16 = 2,
     /// 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
     /// equally near to a query, like frames of a film, it finds fewer of the very best than F16.
