@@ -62,8 +62,6 @@ impl Layout {
             // SAFETY: by the caller's promise these bytes were written, and do not change.
             unsafe { std::slice::from_raw_parts(first, self.stride()) }
         };
-        // Otherwise the wait for the scales at the row's end would come before that for its numbers.
-        prefetch(bytes(address));
         let low = self.low.then(|| &bytes(address + FIRST * self.stride())[..self.dimension]);
         row(bytes(address), low)
     }
