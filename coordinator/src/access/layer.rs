@@ -54,12 +54,15 @@ impl AdmissionLayer {
         Ok(caller)
     }
 
-    fn admit(&self, request: &Request<Body>) -> Result<Admitted, ApiError> {
+    /// Adds [`Admitted`] to a request that may be served, and returns the request's memory.
+    async fn admit(&self, request: &mut Request<Body>) -> Result<RequestMemory, ApiError> {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::of(&caller, address);
-        let permit = Arc::new(self.limits.admit(client)?);
-        Ok(Admitted { caller, client, memory: RequestMemory::new(&self.limits, client), permit })
+        let permit = Arc::new(self.limits.admit(client).await?);
+        let memory = RequestMemory::new(&self.limits, client);
+        request.extensions_mut().insert(Admitted { caller, client, memory: memory.clone(), permit });
+        Ok(memory)
     }
 }
 
@@ -72,17 +75,15 @@ where
     type Service = BoxCloneSyncService<Request<Body>, Response<Body>, S::Error>;
 
     fn layer(&self, inner: S) -> Self::Service {
-        let layer = self.clone();
+        let layer = Arc::new(self.clone());
         BoxCloneSyncService::new(service_fn(move |mut request| {
-            let (admitted, inner, limits) = (layer.admit(&request), inner.clone(), layer.limits.clone());
+            let (layer, inner) = (layer.clone(), inner.clone());
             async move {
-                let admitted = match admitted {
-                    Ok(admitted) => admitted,
+                let (memory, limits) = match layer.admit(&mut request).await {
+                    Ok(memory) => (memory, &layer.limits),
                     Err(error) => return Ok(error.to_status().into_http()),
                 };
-                let memory = admitted.memory.clone();
-                request.extensions_mut().insert(admitted);
-                let request = request.map(|body| reserving(body, memory.clone(), &limits));
+                let request = request.map(|body| reserving(body, memory.clone(), limits));
                 let Ok(answer) = tokio::time::timeout(limits.time, inner.oneshot(request)).await else {
                     let text = format!("the request was not received and answered within {:?}", limits.time);
                     let error = ApiError::new(Reason::DeadlineExceeded, text);

@@ -8,11 +8,12 @@ use http_body_util::{BodyStream, StreamBody};
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{FairQuota, QuotaGuard};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::caller::ClientId;
-use super::refusals::RefusalThrottle;
+use super::refusals::{RefusalCost, RefusalThrottle};
 use crate::config::Limits;
 use crate::metrics::REFUSED;
 
@@ -20,6 +21,8 @@ use crate::metrics::REFUSED;
 const MIN_COUNTED_BYTES: usize = 16 << 10;
 /// Bytes of the header of each gRPC message: a compression flag and the length.
 const MESSAGE_HEADER_BYTES: usize = 5;
+/// Calls that wait for their refusal. Further ones are refused at once, because each takes memory.
+const MAX_DELAYED: usize = 8_192;
 
 /// The limits that all clients share.
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub(crate) struct ClientLimits {
     pub(crate) requests: Arc<FairQuota>,
     pub(crate) memory: Arc<FairQuota>,
     pub(crate) refusals: RefusalThrottle,
+    delayed: Semaphore,
     /// Time in which a request must arrive and its answer must begin.
     pub(super) time: Duration,
     largest_message: usize,
@@ -38,19 +42,24 @@ impl ClientLimits {
             requests: FairQuota::new(limits.max_requests),
             memory: FairQuota::new(limits.request_memory_mib << 20),
             refusals: RefusalThrottle::default(),
+            delayed: Semaphore::new(MAX_DELAYED),
             time: Duration::from_secs(limits.max_request_seconds),
             largest_message: limits.max_message_bytes,
         })
     }
 
-    /// Counts a request among the concurrent ones, or fails with `OVERLOADED`.
-    pub(super) fn admit(&self, client: ClientId) -> Result<QuotaGuard, ApiError> {
-        self.requests.take(client.0, 1).ok_or_else(|| {
-            REFUSED.with(&["requests"]).inc();
-            let (used, total) = (self.requests.used(), self.requests.total());
-            let text = format!("{used} of {total} requests are being served, and this client already has its share");
-            ApiError::new(Reason::Overloaded, text).with_limit("max-requests", total)
-        })
+    /// Counts a request among the concurrent ones, or fails with `OVERLOADED`: late, if the client is refused very often.
+    pub(super) async fn admit(&self, client: ClientId) -> Result<QuotaGuard, ApiError> {
+        if let Some(permit) = self.requests.take(client.0, 1) {
+            return Ok(permit);
+        }
+        REFUSED.with(&["requests"]).inc();
+        let (used, total) = (self.requests.used(), self.requests.total());
+        if let Ok(_delayed) = self.delayed.try_acquire() {
+            tokio::time::sleep(self.refusals.delay(client, RefusalCost::UNREAD, tokio::time::Instant::now())).await;
+        }
+        let text = format!("{used} of {total} requests are being served, and this client already has its share");
+        Err(ApiError::new(Reason::Overloaded, text).with_limit("max-requests", total))
     }
 }
 
@@ -194,11 +203,12 @@ mod tests {
         assert_eq!(limits.memory.used(), 500 << 10, "what ended gave its part back");
     }
 
-    #[test]
-    fn one_client_cannot_use_all_permits() {
-        let limits = limits();
-        let taken: Vec<_> = std::iter::from_fn(|| limits.admit(ClientId(1)).ok()).collect();
-        assert_eq!(taken.len(), 3);
-        limits.admit(ClientId(2)).unwrap();
+    #[tokio::test]
+    async fn one_client_cannot_use_all_permits_and_its_refusals_are_paced() {
+        let (limits, begun) = (limits(), tokio::time::Instant::now());
+        let answers = futures::future::join_all((0..60).map(|_| limits.admit(ClientId(1)))).await;
+        assert_eq!(answers.iter().flatten().count(), 3);
+        assert!(begun.elapsed() > Duration::from_millis(50), "{:?}", begun.elapsed());
+        limits.admit(ClientId(2)).await.unwrap();
     }
 }

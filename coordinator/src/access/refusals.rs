@@ -17,8 +17,8 @@ const MAX_CLIENTS: usize = 4096;
 /// bytes count.
 const REFUSED_PER_SECOND: f64 = 16_777_216.0;
 const MIN_COUNTED_BYTES: usize = 256 << 10;
-/// Longest delay of a refusal.
-const MAX_DELAY: Duration = Duration::from_secs(2);
+/// Longest delay of a refusal. With a shorter one, the refused calls of a flood come back together.
+const MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// What a refusal costs the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +30,9 @@ pub(crate) enum RefusalCost {
 }
 
 impl RefusalCost {
+    /// The cost of refusing a call before it was read: 1,024 a second are free.
+    pub(super) const UNREAD: Self = Self::Bytes(16 << 10);
+
     /// The cost of refusing a request of `bytes`.
     pub(crate) fn of(error: &ApiError, bytes: usize) -> Option<Self> {
         match (error.reason, error.reason.retry_millis()) {
