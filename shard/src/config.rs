@@ -60,7 +60,8 @@ pub struct ShardArgs {
     /// Log entries to keep for replicas that lag behind. A replica that lags further receives a snapshot.
     #[arg(long, default_value_t = 5_000, value_name = "ENTRIES")]
     pub keep_logs: u64,
-    /// Largest log of one replica, in MiB, whatever the number of entries; a quarter of this when the disk is nearly full.
+    /// Most MiB of log entries that one replica keeps: a quarter of this when the disk is nearly full, and more while it sends
+    /// a snapshot. The log's files take up to twice as much as its entries, and 100 MiB more for each node.
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub keep_logs_mib: u64,
     /// Precision of the vectors in the index, for collections that do not set it: f16 (16-bit integers, the default), or i8

@@ -23,7 +23,7 @@ async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
     let (seed, cluster) = (seed("disk_space"), Cluster::start(ClusterOptions::single("disk_space")).await?);
     let (client, data) = (cluster.client()?, cluster.data_folder(0)?);
     client.create("c", Some(DIMENSION as u32)).await?;
-    note!("| MB | records | graphs | journal | Raft log |");
+    note!("| MB | records | graphs | journal | Raft log | data folder |");
     write_all(&client, seed, 0).await?;
     let once = after_rest("written once", data).await?;
     for round in 1..=10 {
@@ -35,7 +35,9 @@ async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
         client.delete("c", &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     }
     let emptied = after_rest("all deleted", data).await?;
-    ensure!(overwritten <= 2 * once && emptied < once / 20, "{once}, {overwritten} and {emptied} bytes");
+    ensure!(overwritten.folder <= 2 * once.folder, "{once:?} and {overwritten:?}");
+    ensure!(overwritten.collection <= 2 * once.collection, "{once:?} and {overwritten:?}");
+    ensure!(emptied.collection < once.collection / 20, "{once:?} and {emptied:?}");
     Ok(())
 }
 
@@ -47,15 +49,24 @@ async fn write_all(client: &Client, seed: u64, round: usize) -> Result<()> {
     stored.try_for_each(async |_| Ok(())).await
 }
 
-/// Prints a row of the table. Returns the bytes of records and graphs: journal and log have limits of their own, which do not
-/// depend on the collection.
-async fn after_rest(name: &str, data: &Path) -> Result<u64> {
+/// Bytes on the disk.
+#[derive(Debug)]
+struct Space {
+    /// Records and graphs.
+    collection: u64,
+    /// Also the journal and the Raft log, which even an empty node has.
+    folder: u64,
+}
+
+/// Prints a row of the table.
+async fn after_rest(name: &str, data: &Path) -> Result<Space> {
     tokio::time::sleep(REST).await;
     let [records, graphs, state, log] =
         ["state/keyspaces", "state/checkpoints", "state", "raft"].map(|f| bytes_in(&data.join(f)));
-    let cells = [records, graphs, state - records - graphs, log].map(|bytes| format!("{:.1}", bytes as f64 / 1e6));
+    let cells =
+        [records, graphs, state - records - graphs, log, state + log].map(|bytes| format!("{:.1}", bytes as f64 / 1e6));
     note!("| {name} | {} |", cells.join(" | "));
-    Ok(records + graphs)
+    Ok(Space { collection: records + graphs, folder: state + log })
 }
 
 /// Bytes that the files below `folder` take on the disk.

@@ -53,13 +53,17 @@ pub(super) fn run(mut queue: mpsc::Receiver<Job>, mut log: Writer) {
             ops.iter_mut().for_each(|op| std::mem::replace(&mut op.done, IOFlushed::noop()).io_completed(Ok(())));
             continue;
         }
-        write(&mut log, std::mem::take(&mut ops));
+        if write(&mut log, std::mem::take(&mut ops))
+            && let Err(error) = log.compact(|| !stopping && queue.is_empty())
+        {
+            tracing::error!(%error, "the Raft log cannot be written any more");
+        }
         written = Instant::now();
     }
 }
 
-/// Writes all operations at once and reports them done. After a failure the log accepts nothing more.
-fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) {
+/// Writes all operations at once and reports them done. Returns false after a failure; then the log accepts nothing more.
+fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) -> bool {
     let changes: Vec<Change> = ops.iter_mut().flat_map(|op| std::mem::take(&mut op.changes)).collect();
     let entries = changes.iter().filter(|change| matches!(change, Change::Entry { .. })).count();
     let begun = Instant::now();
@@ -78,11 +82,7 @@ fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) {
         }
         op.done.io_completed(failure.clone().map_or(Ok(()), |reason| Err(io::Error::other(reason))));
     }
-    if failure.is_none()
-        && let Err(error) = log.compact()
-    {
-        tracing::error!(%error, "the Raft log cannot be written any more");
-    }
+    failure.is_none()
 }
 
 /// Collects `first` and the operations behind it, up to a batch's limits. Returns whether to stop afterwards.

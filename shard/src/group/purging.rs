@@ -1,5 +1,5 @@
 //! Purges the beginning of a log once the flushed state covers it. Some entries stay for slow followers, and more while a
-//! follower receives a snapshot.
+//! follower receives a snapshot. Hardly any stay once the group is idle and no follower lags.
 //!
 //! A snapshot covers the log up to the index at which its transfer began. If later entries were purged before it has
 //! arrived, the leader would have to send another one, and so on under constant writes. When disk space gets scarce, they
@@ -25,6 +25,9 @@ use crate::runtime::blocking;
 const TRANSFER_KEEP_FACTOR: u64 = 100;
 /// How long a follower needs the entries after its snapshot.
 const KEEP_AFTER_TRANSFER: Duration = Duration::from_secs(60);
+/// A group without new entries for this long is idle, and keeps a log of [`IDLE_LOG_BYTES`] at most.
+const IDLE_AFTER: Duration = Duration::from_secs(20);
+const IDLE_LOG_BYTES: u64 = 256 << 10;
 /// Interval between checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -80,12 +83,32 @@ fn purge_limit(
     by_number.max(by_bytes)
 }
 
+/// What a group is doing, as far as it decides which entries followers may still need.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    SendingSnapshot,
+    Replicating,
+    Idle,
+}
+
+impl Activity {
+    /// `unchanged`: time since the last new entry. Only a leader knows whether a follower lags.
+    fn of(sending: bool, follower_lags: bool, unchanged: Duration) -> Self {
+        match (sending, follower_lags || unchanged < IDLE_AFTER) {
+            (true, _) => Self::SendingSnapshot,
+            (false, true) => Self::Replicating,
+            (false, false) => Self::Idle,
+        }
+    }
+}
+
 /// How many entries and bytes to keep now.
-fn retention(sending: bool, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> (u64, u64) {
+fn retention(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> (u64, u64) {
     let RaftTimings { keep_logs, keep_log_bytes, .. } = *timings;
-    match (disk_space == DiskSpaceLevel::Ample, sending) {
-        (true, true) => (keep_logs.saturating_mul(TRANSFER_KEEP_FACTOR), u64::MAX),
-        (true, false) => (keep_logs, keep_log_bytes),
+    match (disk_space == DiskSpaceLevel::Ample, activity) {
+        (_, Activity::Idle) => (keep_logs, IDLE_LOG_BYTES.min(keep_log_bytes / 4)),
+        (true, Activity::SendingSnapshot) => (keep_logs.saturating_mul(TRANSFER_KEEP_FACTOR), u64::MAX),
+        (true, Activity::Replicating) => (keep_logs, keep_log_bytes),
         (false, _) => (keep_logs, keep_log_bytes / 4),
     }
 }
@@ -108,12 +131,21 @@ pub(super) async fn purge_log(
     }
     let mut metrics = raft.metrics();
     let batch = (timings.snapshot_every / 8).max(1);
+    let (mut last_index, mut last_changed) = (None, Instant::now());
     loop {
-        let sending = sending.is_running_or_recent(Instant::now());
+        let follower_lags = {
+            let now = metrics.borrow_watched();
+            if now.last_log_index != last_index {
+                (last_index, last_changed) = (now.last_log_index, Instant::now());
+            }
+            now.replication.iter().flatten().any(|(_, matched)| matched.index() < last_index)
+        };
+        let activity =
+            Activity::of(sending.is_running_or_recent(Instant::now()), follower_lags, last_changed.elapsed());
         let (log, timings, disk_space) = (log.clone(), timings.clone(), disk_space.clone());
         // Looking at the disk and the whole log blocks.
         let assessed = blocking(move || {
-            let (keep, bytes) = retention(sending, disk_space.assess(), &timings);
+            let (keep, bytes) = retention(activity, disk_space.assess(), &timings);
             (keep, log.index().trim_index(group, bytes))
         });
         let (keep, trim_index) = assessed.await;
@@ -157,12 +189,23 @@ mod tests {
         let (sending, timings) = (SnapshotTransfers::default(), RaftTimings { keep_logs: 7, ..RaftTimings::default() });
         let entries = |free| {
             let disk_space = DiskSpace::measured(1_000, move || Ok(free));
-            retention(sending.is_running_or_recent(Instant::now()), disk_space.assess(), &timings).0
+            let activity = Activity::of(sending.is_running_or_recent(Instant::now()), false, IDLE_AFTER);
+            retention(activity, disk_space.assess(), &timings).0
         };
         assert_eq!(entries(9_000), 7);
         let _sent = sending.begin();
         assert_eq!(entries(9_000), 7 * TRANSFER_KEEP_FACTOR);
         assert_eq!(entries(1_100), 7, "new images would soon be refused");
+    }
+
+    #[test]
+    fn an_idle_group_keeps_its_log_only_for_a_follower_that_lags() {
+        let timings = RaftTimings::default();
+        let bytes =
+            |lags, unchanged| retention(Activity::of(false, lags, unchanged), DiskSpaceLevel::Ample, &timings).1;
+        assert_eq!(bytes(false, IDLE_AFTER), IDLE_LOG_BYTES);
+        assert_eq!(bytes(true, IDLE_AFTER), timings.keep_log_bytes);
+        assert_eq!(bytes(false, IDLE_AFTER / 2), timings.keep_log_bytes);
     }
 
     #[test]

@@ -166,6 +166,11 @@ impl Index {
         self.live.keys().next().copied()
     }
 
+    /// Bytes of the live entries of one segment.
+    pub(super) fn live_bytes_of(&self, segment: u32) -> u64 {
+        self.live.get(&segment).copied().unwrap_or(0)
+    }
+
     /// Bytes of all live entries.
     pub(super) fn live_bytes(&self) -> u64 {
         self.live.values().sum()

@@ -143,7 +143,7 @@ proptest! {
             } else {
                 let Opened { writer, .. } = log.as_mut().unwrap();
                 writer.write(&take(&mut model, &step)).unwrap();
-                writer.compact().unwrap();
+                writer.compact(|| matches!(step, Step::Purge { .. })).unwrap();
             }
             let matched = matches(&model, &log.as_ref().unwrap().reader);
             prop_assert!(matched.is_ok(), "after {:?}: {:?}", step, matched);
@@ -282,7 +282,7 @@ fn a_group_that_lags_does_not_keep_the_space_of_others() {
             }
             for step in steps {
                 log.writer.write(&take(&mut model, &step)).unwrap();
-                log.writer.compact().unwrap();
+                log.writer.compact(|| false).unwrap();
             }
         }
         // All deletions are finished after this.
@@ -292,6 +292,24 @@ fn a_group_that_lags_does_not_keep_the_space_of_others() {
         let allowed = 2 * live + 4 * SEGMENT + 3 * SEGMENT;
         assert!(size(dir.path()) <= allowed as u64, "part {part}: {} bytes, {live} live", size(dir.path()));
     }
+    matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
+}
+
+/// A full disk refuses the writes that would otherwise drive the compaction.
+#[test]
+fn a_purge_frees_its_space_without_further_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap());
+    // Each segment gets a few entries of a group that keeps them.
+    for (group, length) in [(2, 10), (1, 1_500)].repeat(40) {
+        log.writer.write(&take(&mut model, &Step::Append { group, lengths: vec![length] })).unwrap();
+        log.writer.compact(|| true).unwrap();
+    }
+    assert!(size(dir.path()) > 15 * SEGMENT as u64);
+    log.writer.write(&take(&mut model, &Step::Purge { group: 1, part: 0.99 })).unwrap();
+    log.writer.compact(|| true).unwrap();
+    drop(log);
+    assert!(size(dir.path()) <= 6 * SEGMENT as u64, "{} bytes", size(dir.path()));
     matches(&model, &opened(dir.path()).unwrap().reader).unwrap();
 }
 
@@ -314,7 +332,7 @@ fn a_write_larger_than_a_segment_gets_its_own_segment() {
     let (mut model, mut log) = (Model::new(), opened(dir.path()).unwrap().writer);
     for lengths in [vec![100], vec![3 * SEGMENT; 2], vec![100]] {
         log.write(&take(&mut model, &Step::Append { group: 1, lengths })).unwrap();
-        log.compact().unwrap();
+        log.compact(|| false).unwrap();
     }
     drop(log);
     matches(&model, &opened(dir.path()).unwrap().reader).unwrap();

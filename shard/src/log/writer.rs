@@ -48,6 +48,8 @@ pub(crate) struct Writer {
     rewriting: (u32, VecDeque<(GroupId, u64)>),
     /// Bytes written since entries were last written again, or did not have to be.
     since_rewrite: usize,
+    /// Whether entries or segments may have been removed since then.
+    has_removed: bool,
     _lock: File,
 }
 
@@ -66,23 +68,50 @@ impl Writer {
             None => (create_segment(&reader, 0, next, None)?, next + 1),
         };
         let preallocated = SegmentPreallocator::start(&reader.0.folder, segment_bytes, disk_space);
-        let rewriting = Default::default();
-        Ok(Self { reader, active, next, segment_bytes, preallocated, rewriting, since_rewrite: 0, _lock: lock })
+        let (rewriting, since_rewrite, has_removed) = (Default::default(), 0, true);
+        Ok(Self {
+            reader,
+            active,
+            next,
+            segment_bytes,
+            preallocated,
+            rewriting,
+            since_rewrite,
+            has_removed,
+            _lock: lock,
+        })
     }
 
     /// Writes `changes`, all or none. They are on disk when it returns. After a failure the log accepts nothing more.
     pub(crate) fn write(&mut self, changes: &[Change]) -> Result<(), StoreError> {
         let mut contents = FrameContents::default();
         changes.iter().for_each(|change| contents.add(change));
+        self.has_removed |=
+            changes.iter().any(|change| matches!(change, Change::Purge { .. } | Change::Truncate { .. }));
         self.attempt(|log| log.append(&contents))
     }
 
     /// Frees disk space. Call this after each write, once its callers have their answers.
-    pub(crate) fn compact(&mut self) -> Result<(), StoreError> {
+    ///
+    /// While `is_idle` says that no write waits, it goes on until it is done: on a full disk no further write may come.
+    pub(crate) fn compact(&mut self, is_idle: impl Fn() -> bool) -> Result<(), StoreError> {
         self.attempt(|log| {
-            log.rewrite_live_entries()?;
-            log.delete_obsolete_segments()
+            // What this call writes again is not cleared by it, so that it ends.
+            let end = log.active.number;
+            loop {
+                log.delete_obsolete_segments()?;
+                let is_due = log.since_rewrite >= log.piece() / 2;
+                let goes_on = (log.has_removed || !log.rewriting.1.is_empty()) && is_idle();
+                if !((is_due || goes_on) && log.rewrite_live_entries(end)?) {
+                    return Ok(());
+                }
+            }
         })
+    }
+
+    /// Bytes of entries that are written again at once.
+    fn piece(&self) -> usize {
+        self.segment_bytes / REWRITE_PIECES
     }
 
     fn attempt(&mut self, work: impl FnOnce(&mut Self) -> io::Result<()>) -> Result<(), StoreError> {
@@ -126,27 +155,26 @@ impl Writer {
         Ok(())
     }
 
-    /// If old segments take much more than their live entries, writes some entries of the oldest again.
-    fn rewrite_live_entries(&mut self) -> io::Result<()> {
-        let piece = self.segment_bytes / REWRITE_PIECES;
-        if self.since_rewrite < piece / 2 {
-            return Ok(());
-        }
+    /// The oldest segment, if its live entries should be written again: they are few, or old segments take much more than their
+    /// live entries. Not for every write: this asks the file system about every segment while readers wait.
+    fn segment_to_clear(&self) -> Option<u32> {
+        let contents = self.reader.0.contents.lock();
+        let oldest = contents.index.first_needed()?;
+        let full = contents.segments.iter().filter(|(number, _)| **number != self.active.number);
+        let taken: u64 = full.map(|(_, file)| file.metadata().map_or(0, |file| file.len())).sum();
+        let allowed = 2 * contents.index.live_bytes() + EXTRA_SEGMENTS * self.segment_bytes as u64;
+        (taken > allowed || contents.index.live_bytes_of(oldest) <= self.piece() as u64).then_some(oldest)
+    }
+
+    /// Writes some entries of the oldest segment again, if it is before segment `end` and worth it. Returns whether it was.
+    fn rewrite_live_entries(&mut self, end: u32) -> io::Result<bool> {
+        (self.since_rewrite, self.has_removed) = (0, false);
         if self.rewriting.1.is_empty() {
-            let contents = self.reader.0.contents.lock();
-            let full = contents.segments.iter().filter(|(number, _)| **number != self.active.number);
-            let taken: u64 = full.map(|(_, file)| file.metadata().map_or(0, |file| file.len())).sum();
-            let allowed = 2 * contents.index.live_bytes() + EXTRA_SEGMENTS * self.segment_bytes as u64;
-            let oldest = contents.index.first_needed().filter(|oldest| *oldest != self.active.number);
-            let Some(oldest) = oldest.filter(|_| taken > allowed) else {
-                // Not after every write: this asks the file system about every segment while readers wait.
-                self.since_rewrite = 0;
-                return Ok(());
-            };
-            self.rewriting = (oldest, contents.index.entries_of(oldest));
+            let Some(oldest) = self.segment_to_clear().filter(|oldest| *oldest < end) else { return Ok(false) };
+            self.rewriting = (oldest, self.reader.index().entries_of(oldest));
         }
         let mut contents = FrameContents::default();
-        while contents.entries.len() < piece
+        while contents.entries.len() < self.piece()
             && let Some((group, index)) = self.rewriting.1.pop_front()
         {
             let location = self.reader.index().location(group, index);
@@ -161,7 +189,7 @@ impl Writer {
             self.append(&contents)?;
         }
         self.since_rewrite = 0;
-        Ok(())
+        Ok(true)
     }
 
     /// Deletes the segments before the first with live entries, once the log itself says that they are not needed.
@@ -172,6 +200,7 @@ impl Writer {
             return Ok(());
         }
         drop(index);
+        self.has_removed = true;
         let mut contents = FrameContents::default();
         contents.oldest(needed);
         self.append(&contents)?;
