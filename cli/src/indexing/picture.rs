@@ -9,7 +9,7 @@ use image::{DynamicImage, ImageDecoder, ImageReader, RgbImage};
 use omma_client::ClientError;
 use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS};
 use omma_encoder::photo_in_raw;
-use omma_resize::{Algorithm, FilterType, Part, Pixels, Resizer, jpeg};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
 use parking_lot::ReentrantMutex;
 
 use super::kind::{Kind, of_bytes};
@@ -140,7 +140,7 @@ fn smaller(bytes: &[u8], limits: &Limits) -> Result<Vec<u8>, String> {
     }
     let orientation = turned.unwrap_or_else(|| decoder.orientation().unwrap_or(Orientation::NoTransforms));
     let picture = opaque(DynamicImage::from_decoder(decoder).map_err(told)?);
-    let whole = Part { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
+    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
     let mut size = target(width, height, limits.pixels);
     loop {
         let pixels = Pixels { width, height, bytes: picture.as_raw() };

@@ -24,11 +24,11 @@ pub const fn max_picture_memory(memory: u64) -> u64 {
 pub(super) struct Budget {
     /// Sizes of the parts: for any picture, and for small ones.
     parts: [u64; 2],
-    free: Mutex<Free>,
+    free: Mutex<BudgetState>,
     freed: Condvar,
 }
 
-struct Free {
+struct BudgetState {
     parts: [u64; 2],
     /// Numbers of the waiting pictures; the lowest came first.
     waiting: BTreeSet<u64>,
@@ -52,7 +52,11 @@ impl Drop for Share<'_> {
 impl Budget {
     pub(super) fn new(memory: u64) -> Self {
         let parts = [max_picture_memory(memory), memory - max_picture_memory(memory)];
-        Self { parts, free: Mutex::new(Free { parts, waiting: BTreeSet::new(), next: 0 }), freed: Condvar::new() }
+        Self {
+            parts,
+            free: Mutex::new(BudgetState { parts, waiting: BTreeSet::new(), next: 0 }),
+            freed: Condvar::new(),
+        }
     }
 
     /// Reserves `bytes`, and waits until they are free. A picture that needs more than the part for any picture gets

@@ -6,7 +6,7 @@
 //! darkened first: see `single_colour`.
 
 use image::RgbImage;
-use omma_resize::{Algorithm, FilterType, Part, Pixels, Resizer};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 
 use super::decode::Picture;
 use super::extent::Extent;
@@ -193,13 +193,13 @@ impl Preprocessing {
         let algorithm = self.filter.algorithm();
         if self.filter == Filter::Nearest || u64::from(x.visible) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
             // In one step, where the resizer may resize along y first.
-            let whole = Part { left: x.start, top: y.start, width: x.length, height: y.length };
+            let whole = CropBox { left: x.start, top: y.start, width: x.length, height: y.length };
             return resizer.resize(source, whole, (x.visible, y.visible), algorithm);
         }
-        let along_x = Part { left: x.start, top: below.into(), width: x.length, height: rows.into() };
+        let along_x = CropBox { left: x.start, top: below.into(), width: x.length, height: rows.into() };
         let intermediate = resizer.resize(source, along_x, (x.visible, rows), algorithm)?;
         let intermediate = Pixels { width: x.visible, height: rows, bytes: &intermediate };
-        let along_y = Part { left: 0.0, top: y.start - f64::from(below), width: x.visible.into(), height: y.length };
+        let along_y = CropBox { left: 0.0, top: y.start - f64::from(below), width: x.visible.into(), height: y.length };
         resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
     }
 

@@ -1,7 +1,7 @@
 //! Creates thumbnails.
 
 use image::RgbImage;
-use omma_resize::{Algorithm, FilterType, Part, Pixels, Resizer, jpeg};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
 
 use super::colours::SrgbConversion;
 use super::jpeg::strip_metadata;
@@ -41,7 +41,7 @@ pub(super) fn thumbnail(
     if (small_width, small_height) == (width, height) && colours.is_none() {
         return jpeg(pixels, QUALITY);
     }
-    let whole = Part { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
+    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
     let mut small =
         resizer.resize(pixels, whole, (small_width, small_height), Algorithm::Convolution(FilterType::Hamming))?;
     if let Some(colours) = colours {

@@ -14,7 +14,7 @@ use omma_common::vector;
 
 use super::named_colours;
 use super::projection::Projection;
-use table::{Meaning, Table};
+use table::{Table, WordVector};
 
 /// Longest text, in bytes.
 pub const MAX_TEXT_BYTES: usize = 1000;
@@ -90,7 +90,7 @@ impl Words {
     }
 
     /// The longest known phrase at the start of `words`: its number of words, and its meaning.
-    fn longest_phrase(&self, words: &[String]) -> Option<(usize, Meaning)> {
+    fn longest_phrase(&self, words: &[String]) -> Option<(usize, WordVector)> {
         (1..=self.table.longest.min(words.len())).rev().find_map(|length| {
             let phrase = without_accents(&words[..length].join(" "));
             let known = |phrase: &str| self.table.meanings.get(phrase).copied();

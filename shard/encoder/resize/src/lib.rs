@@ -28,7 +28,7 @@ pub struct Pixels<'a> {
 /// A rectangle of the source, in pixels; its edges may be fractional.
 #[derive(Debug, Clone, Copy)]
 #[allow(missing_docs)]
-pub struct Part {
+pub struct CropBox {
     pub left: f64,
     pub top: f64,
     pub width: f64,
@@ -52,7 +52,7 @@ impl Resizer {
     pub fn resize(
         &mut self,
         source: Pixels<'_>,
-        part: Part,
+        part: CropBox,
         (width, height): (u32, u32),
         algorithm: Algorithm,
     ) -> Result<Vec<u8>, String> {

@@ -17,12 +17,12 @@ pub(super) struct Table {
     pub longest: usize,
     directions: &'static [u8],
     /// Of phrases in lower case with single spaces.
-    pub meanings: HashMap<&'static str, Meaning>,
+    pub meanings: HashMap<&'static str, WordVector>,
 }
 
 /// The meaning of a word.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Meaning {
+pub(super) struct WordVector {
     confidence: u8,
     /// Empty if the word has no visible meaning.
     pub parts: &'static [[u8; 3]],
@@ -44,13 +44,13 @@ impl Table {
                 return None;
             }
             table.longest = table.longest.max(word.split(' ').count());
-            table.meanings.insert(word, Meaning { confidence, parts });
+            table.meanings.insert(word, WordVector { confidence, parts });
         }
         rest.is_empty().then_some(table)
     }
 
     /// Adds the direction of `meaning` to `sum`, scaled by its confidence.
-    pub(super) fn add(&self, meaning: Meaning, sum: &mut [f32]) {
+    pub(super) fn add(&self, meaning: WordVector, sum: &mut [f32]) {
         let mut own = vec![0.0_f32; self.dimension];
         for part in meaning.parts {
             let numbers = self.directions.chunks_exact(self.dimension / 2).nth(direction(part)).unwrap_or_default();
