@@ -10,7 +10,7 @@ use omma_common::shutdown::Shutdown;
 use super::Context;
 use super::index_job::Job;
 use super::index_report::show;
-use super::index_watch::{Seen, watch};
+use super::index_watch::{FolderHistory, watch};
 use crate::args::{InCollection, parse_timeout};
 use crate::exit::CliError;
 use crate::indexing::attributes;
@@ -92,7 +92,7 @@ pub(crate) async fn run(context: &Context, args: IndexArgs) -> Result<(), CliErr
     let (mut job, mut listing, trust) = Job::open(context, &args).await?;
     let stop = Shutdown::on_signals();
     let mut inputs = listing.inputs();
-    let mut seen = Seen::default();
+    let mut seen = FolderHistory::default();
     if args.watch.is_some() {
         seen.begin(&mut listing, &mut inputs);
     }

@@ -27,7 +27,7 @@ use crate::indexing::origin::Origin;
 use crate::indexing::record_folder::take_over;
 use crate::indexing::source::Source;
 use crate::indexing::verify_stored;
-use crate::indexing::{Inputs, Listing, RecordTrust, Selection, Settings, Tally, index};
+use crate::indexing::{FileSelection, Inputs, Listing, RecordTrust, Settings, Tally, index};
 use crate::output::{Output, note};
 use crate::{progress, text};
 
@@ -38,7 +38,7 @@ pub(super) struct Job<'a> {
     pub(super) collection: Collection,
     source: Source,
     origin: Origin,
-    selection: Arc<Selection>,
+    selection: Arc<FileSelection>,
     record: IndexRecord,
     table: Table,
     /// Images of other folders may be replaced: the user has said so.

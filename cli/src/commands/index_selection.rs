@@ -6,7 +6,7 @@ use omma_client::proto::Collection;
 
 use super::index::IndexArgs;
 use crate::exit::{CliError, blocking};
-use crate::indexing::Selection;
+use crate::indexing::FileSelection;
 use crate::indexing::left_out::Exclude;
 use crate::indexing::record_folder::{base_folder, former_prefix};
 use crate::indexing::source::Source;
@@ -14,7 +14,11 @@ use crate::output::note;
 
 /// What to list, and the ids. A part of a folder that was indexed before has the ids that it has there. Without
 /// `--prefix`, the prefix of earlier runs holds: the pictures would be stored twice otherwise.
-pub(super) async fn select(args: &IndexArgs, collection: &Collection, source: &Source) -> Result<Selection, CliError> {
+pub(super) async fn select(
+    args: &IndexArgs,
+    collection: &Collection,
+    source: &Source,
+) -> Result<FileSelection, CliError> {
     let mut prefix = args.prefix.clone().unwrap_or_default();
     if prefix.ends_with(char::is_alphanumeric) {
         note(format!("omma: ids begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"));
@@ -48,5 +52,5 @@ pub(super) async fn select(args: &IndexArgs, collection: &Collection, source: &S
     }
     let folder = args.paths.first().map_or(Path::new(""), PathBuf::as_path);
     let exclude = Exclude::new(args.exclude.clone(), folder);
-    Ok(Selection { prefix, exclude, base, no_films: args.no_films })
+    Ok(FileSelection { prefix, exclude, base, no_films: args.no_films })
 }

@@ -25,7 +25,7 @@ const COMPLETE: u64 = 5_000_000_000;
 
 /// What earlier lists of the folder had.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct FolderHistory {
     /// Files of the last list.
     listed: HashMap<String, Stamp>,
     /// Files as they were when they were indexed, or failed.
@@ -36,7 +36,7 @@ pub(super) struct Seen {
     unreadable: BTreeSet<String>,
 }
 
-impl Seen {
+impl FolderHistory {
     /// Begins with a first list. Leaves files out of `inputs` that may still be written.
     pub(super) fn begin(&mut self, listing: &mut Listing, inputs: &mut Inputs) {
         let now = nanos(SystemTime::now());
@@ -84,7 +84,7 @@ pub(super) async fn watch(
     job: &mut Job<'_>,
     output: Output,
     every: Duration,
-    mut seen: Seen,
+    mut seen: FolderHistory,
     stop: Shutdown,
     mut failed: usize,
 ) -> Result<(), CliError> {
@@ -175,7 +175,7 @@ mod tests {
         Listing { files: files.iter().map(file).collect(), ..Listing::default() }
     }
 
-    fn ready(seen: &mut Seen, files: &[(&str, u64)]) -> (Vec<String>, bool) {
+    fn ready(seen: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
         let (inputs, has_missing) = seen.compare(&listing(files));
         seen.finish(stamps(&inputs), has_missing);
         (inputs.files.into_iter().map(|file| file.id).collect(), has_missing)
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_file_counts_when_it_stays_the_same() {
-        let mut seen = Seen::default();
+        let mut seen = FolderHistory::default();
         let mut first = listing(&[("a", 1)]);
         let mut inputs = first.inputs();
         seen.begin(&mut first, &mut inputs);

@@ -26,7 +26,9 @@ use crate::indexing::films::Ffmpeg;
 use crate::indexing::former_ids::FormerIds;
 use crate::indexing::index_record::IndexRecord;
 use crate::indexing::origin::Origin;
-use crate::indexing::{Failure, Inputs, PictureFile, RecordTrust, Selection, Settings, Tally, index, list_selected};
+use crate::indexing::{
+    Failure, FileSelection, Inputs, PictureFile, RecordTrust, Settings, Tally, index, list_selected,
+};
 use crate::samples::samples;
 use crate::sheet::Sheet;
 use crate::text::{count, duration};
@@ -147,7 +149,7 @@ fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, String), CliErr
         Some(folder) => (folder.clone(), format!("from {}", folder.display())),
         None => samples().map(|(folder, story)| (folder, story.to_owned()))?,
     };
-    match list_selected(&folder, &Selection::default()).files {
+    match list_selected(&folder, &FileSelection::default()).files {
         files if files.is_empty() => Err(CliError::Usage(format!("{} holds no pictures", folder.display()))),
         files => Ok((files, story)),
     }

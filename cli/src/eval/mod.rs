@@ -20,7 +20,7 @@ use crate::output::note;
 use crate::table::Table;
 use crate::text::count;
 use measure::{Labels, Quality};
-use run::{Outcome, Side};
+use run::{Outcome, Variant};
 
 /// Names of the column with the class. The first existing one is used.
 const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];
@@ -102,7 +102,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
     };
     context.output.result(
         || {
-            let side = |(side, outcome): (&Side, &Outcome)| as_json(side, outcome);
+            let side = |(side, outcome): (&Variant, &Outcome)| as_json(side, outcome);
             let runs: Vec<_> = sides.iter().zip(&outcomes).map(side).collect();
             json!({ "k": k, "runs": runs, "contact_sheet": sheet.as_ref().map(|path| path.display().to_string()) })
         },
@@ -121,7 +121,7 @@ async fn side(
     collection: &str,
     endpoint: Option<&String>,
     accuracy: Option<f32>,
-) -> Result<Side, CliError> {
+) -> Result<Variant, CliError> {
     let (mut context, mut name) = (context.clone(), collection.to_owned());
     if let Some(endpoint) = endpoint {
         context.global.endpoint.clone_from(endpoint);
@@ -130,7 +130,7 @@ async fn side(
     if let Some(accuracy) = accuracy {
         name.push_str(&format!(" with accuracy {accuracy}"));
     }
-    Ok(Side { omma: context.connect().await?, collection: collection.to_owned(), accuracy, name })
+    Ok(Variant { omma: context.connect().await?, collection: collection.to_owned(), accuracy, name })
 }
 
 /// The class of each image by its id, which is its name in the table after the prefix.
@@ -139,7 +139,7 @@ fn by_id(named: HashMap<String, String>, prefix: &str) -> Labels {
     named.into_iter().map(|(name, class)| (id(&name), class)).collect()
 }
 
-fn tell_missing(labels: &Labels, side: &Side, outcome: &Outcome) {
+fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome) {
     let missing = labels.len() - outcome.images;
     if missing > 0 {
         note(format!("omma: {} is without {} of {} labelled images", side.name, missing, labels.len()));
@@ -158,7 +158,7 @@ fn tell_missing(labels: &Labels, side: &Side, outcome: &Outcome) {
     }
 }
 
-fn as_json(side: &Side, outcome: &Outcome) -> Value {
+fn as_json(side: &Variant, outcome: &Outcome) -> Value {
     let quality = |(queries, quality): (usize, Quality)| {
         json!({
             "queries": queries,
@@ -169,7 +169,7 @@ fn as_json(side: &Side, outcome: &Outcome) -> Value {
     };
     let classes: Map<_, _> =
         outcome.means.by_class().map(|(class, means)| (class.to_owned(), quality(means))).collect();
-    let worst = |judged: &run::Judged| {
+    let worst = |judged: &run::QueryResult| {
         let average_precision = judged.quality.average_precision;
         json!({ "id": judged.id, "class": judged.class, "average_precision": average_precision })
     };

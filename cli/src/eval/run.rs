@@ -16,7 +16,7 @@ const PER_CALL: usize = 4;
 /// Requests that run at once.
 const CALLS: usize = 4;
 
-pub(super) struct Side {
+pub(super) struct Variant {
     pub(super) omma: Omma,
     pub(super) collection: String,
     /// `accuracy` of the searches; `None` is the server's default.
@@ -26,7 +26,7 @@ pub(super) struct Side {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Judged {
+pub(super) struct QueryResult {
     pub(super) id: String,
     pub(super) class: String,
     pub(super) quality: Quality,
@@ -38,7 +38,7 @@ pub(super) struct Judged {
 pub(super) struct Outcome {
     pub(super) means: Means,
     /// Worst first.
-    pub(super) worst: Vec<Judged>,
+    pub(super) worst: Vec<QueryResult>,
     /// Labelled images that are in the collection.
     pub(super) images: usize,
     /// Queries whose image is the only one of its class, so that there is nothing to find.
@@ -47,7 +47,7 @@ pub(super) struct Outcome {
     pub(super) crowded: usize,
 }
 
-impl Side {
+impl Variant {
     /// The labels of the images that the collection has.
     async fn present(&self, labels: &Labels) -> Result<Labels, ClientError> {
         let mut ids: Vec<String> = labels.keys().cloned().collect();
@@ -110,7 +110,7 @@ impl Side {
             outcome.crowded += usize::from(hits.len() + 1 >= MAX_K as usize && labelled < relevant.min(k));
             outcome.means.add(class, quality);
             let hits = hits.into_iter().take(k).map(|hit| (hit.id, hit.score)).collect();
-            all.push(Judged { id: (*id).clone(), class: (*class).clone(), quality, hits });
+            all.push(QueryResult { id: (*id).clone(), class: (*class).clone(), quality, hits });
         }
         all.sort_by(|a, b| a.quality.average_precision.total_cmp(&b.quality.average_precision).then(a.id.cmp(&b.id)));
         all.truncate(worst);

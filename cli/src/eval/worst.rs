@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use omma_client::ReadOptions;
 
 use super::measure::Labels;
-use super::run::{Judged, Outcome, Side};
+use super::run::{Outcome, QueryResult, Variant};
 use crate::exit::CliError;
 use crate::sheet::{Row, Sheet, Tile};
 
@@ -14,7 +14,12 @@ use crate::sheet::{Row, Sheet, Tile};
 const HITS: usize = 10;
 
 /// Writes the sheet. Returns its full path.
-pub(super) async fn write(side: &Side, outcome: &Outcome, labels: &Labels, path: &Path) -> Result<PathBuf, CliError> {
+pub(super) async fn write(
+    side: &Variant,
+    outcome: &Outcome,
+    labels: &Labels,
+    path: &Path,
+) -> Result<PathBuf, CliError> {
     let mut rows = Vec::new();
     for judged in &outcome.worst {
         rows.push(row(side, judged, labels).await?);
@@ -29,7 +34,7 @@ pub(super) async fn write(side: &Side, outcome: &Outcome, labels: &Labels, path:
     Sheet { title: "Omma: the worst queries".into(), lead, rows, facts: Vec::new() }.write(path)
 }
 
-async fn row(side: &Side, judged: &Judged, labels: &Labels) -> Result<Row, CliError> {
+async fn row(side: &Variant, judged: &QueryResult, labels: &Labels) -> Result<Row, CliError> {
     let hits = &judged.hits[..judged.hits.len().min(HITS)];
     let ids = std::iter::once(&judged.id).chain(hits.iter().map(|(id, _)| id)).cloned().collect();
     let options = ReadOptions { include_thumbnail: true, ..ReadOptions::default() };

@@ -43,7 +43,7 @@ use ids::file_of;
 use index_record::IndexRecord;
 use origin::Origin;
 pub(crate) use picture::{Limits, scale_to_fit};
-pub(crate) use picture_file::{Listing, PictureFile, Selection, Stamp, list_selected, nanos};
+pub(crate) use picture_file::{FileSelection, Listing, PictureFile, Stamp, list_selected, nanos};
 pub(crate) use tally::{Failure, Tally};
 
 /// Pictures that wait between reading and sending, in addition to those in the ingest stream.

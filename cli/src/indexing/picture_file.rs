@@ -46,7 +46,7 @@ pub(crate) fn nanos(time: SystemTime) -> u64 {
 
 /// Which files to list, and the prefix of their ids.
 #[derive(Debug, Default)]
-pub(crate) struct Selection {
+pub(crate) struct FileSelection {
     pub(crate) prefix: String,
     pub(crate) exclude: Exclude,
     /// Real path of a folder around the listed one. Ids are paths within it, as in earlier runs over it.
@@ -54,7 +54,7 @@ pub(crate) struct Selection {
     pub(crate) no_films: bool,
 }
 
-impl Selection {
+impl FileSelection {
     /// Path of a folder within the base; empty without one.
     fn within_base(&self, real: &Path) -> PathBuf {
         self.base.as_ref().and_then(|base| real.strip_prefix(base).ok()).unwrap_or(Path::new("")).to_owned()
@@ -130,8 +130,8 @@ impl Listing {
 
 /// Lists the pictures of a folder; blocks. Leaves out hidden files and folders, and those of NAS and sync programs.
 /// Follows links, but reads each folder once.
-pub(crate) fn list_selected(folder: &Path, selection: &Selection) -> Listing {
-    let mut walk = Walk::new(selection);
+pub(crate) fn list_selected(folder: &Path, selection: &FileSelection) -> Listing {
+    let mut walk = FolderWalk::new(selection);
     match folder.canonicalize() {
         Ok(root) => {
             walk.above = selection.within_base(&root);
@@ -150,8 +150,8 @@ pub(crate) fn list_selected(folder: &Path, selection: &Selection) -> Listing {
 }
 
 /// Lists single files; blocks. Their names become their ids, or their paths within the selection's base.
-pub(crate) fn list_files(files: &[PathBuf], selection: &Selection) -> Listing {
-    let mut walk = Walk::new(selection);
+pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listing {
+    let mut walk = FolderWalk::new(selection);
     for path in files {
         let name = PathBuf::from(path.file_name().unwrap_or_default());
         walk.above = selection.within_base(&real_parent(path));
@@ -173,8 +173,8 @@ pub(super) fn real_parent(file: &Path) -> PathBuf {
     parent.canonicalize().unwrap_or_else(|_| parent.to_owned())
 }
 
-struct Walk<'a> {
-    selection: &'a Selection,
+struct FolderWalk<'a> {
+    selection: &'a FileSelection,
     listing: Listing,
     /// Path of the listed folder within the selection's base.
     above: PathBuf,
@@ -184,8 +184,8 @@ struct Walk<'a> {
     linked: VecDeque<(PathBuf, PathBuf)>,
 }
 
-impl<'a> Walk<'a> {
-    fn new(selection: &'a Selection) -> Self {
+impl<'a> FolderWalk<'a> {
+    fn new(selection: &'a FileSelection) -> Self {
         let (walked, linked) = (HashSet::new(), VecDeque::new());
         Self { selection, listing: Listing::default(), above: PathBuf::new(), walked, linked }
     }

@@ -8,7 +8,7 @@ fn write(folder: &Path, name: &str, bytes: &[u8]) {
 }
 
 fn list(folder: &Path) -> Listing {
-    list_selected(folder, &Selection::default())
+    list_selected(folder, &FileSelection::default())
 }
 
 fn ids(listing: &Listing) -> Vec<&str> {
@@ -28,7 +28,7 @@ fn pictures_are_found_by_name_or_content() {
     write("old/d.jpg", b"");
     write("empty", b"");
     let exclude = Exclude::new(vec![parse_pattern("old").unwrap()], Path::new(""));
-    let selection = Selection { prefix: "p/".into(), exclude, ..Selection::default() };
+    let selection = FileSelection { prefix: "p/".into(), exclude, ..FileSelection::default() };
     let listing = list_selected(folder.path(), &selection);
     assert_eq!(ids(&listing), ["p/b.JPG", "p/sub/a"]);
     assert_eq!(listing.files[1].name, Path::new("sub/a"));
@@ -84,7 +84,7 @@ fn linked_folders_are_followed_once_and_loops_end() {
 fn ids_may_be_those_of_a_folder_around() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), "2024/may/a.jpg", b"");
-    let selection = Selection { base: folder.path().canonicalize().ok(), ..Selection::default() };
+    let selection = FileSelection { base: folder.path().canonicalize().ok(), ..FileSelection::default() };
     let listing = list_selected(&folder.path().join("2024"), &selection);
     assert_eq!((ids(&listing), listing.scope.as_str()), (vec!["2024/may/a.jpg"], "2024/"));
     assert_eq!(listing.files[0].name, Path::new("may/a.jpg"));
@@ -98,6 +98,6 @@ fn files_may_be_named_one_by_one() {
     write(folder.path(), "sub/a.jpg", b"");
     write(folder.path(), "notes.txt", b"text");
     let files = ["sub/a.jpg", "notes.txt", "none.jpg"].map(|name| folder.path().join(name));
-    let listing = list_files(&files, &Selection::default());
+    let listing = list_files(&files, &FileSelection::default());
     assert_eq!((ids(&listing), listing.failures.len()), (vec!["a.jpg"], 2));
 }

@@ -8,7 +8,7 @@ use super::ids::id_of_url;
 use super::kind;
 use super::left_out::LeftOutReason;
 use super::origin::Origin;
-use super::picture_file::{Listing, PictureFile, Selection, Stamp, list_files, list_selected, real_parent};
+use super::picture_file::{FileSelection, Listing, PictureFile, Stamp, list_files, list_selected, real_parent};
 use super::web::{WebClient, without_password};
 use crate::backup::{BackupLocation, Purpose, Store, is_bucket};
 use crate::exit::{CliError, blocking};
@@ -45,7 +45,7 @@ impl Source {
                     let why = "only s3://, https:// and http:// are supported";
                     Err(CliError::Usage(format!("{}: {why}", path.display())))
                 }
-                Some(path) => Err(CliError::Usage(format!("there is no {}", path.display()))),
+                Some(path) => Err(CliError::Usage(format!("no such file or folder: {}", path.display()))),
             },
         }
     }
@@ -92,7 +92,7 @@ impl Source {
         }
     }
 
-    pub(crate) async fn list(&self, origin: &Origin, selection: &Arc<Selection>) -> Result<Listing, CliError> {
+    pub(crate) async fn list(&self, origin: &Origin, selection: &Arc<FileSelection>) -> Result<Listing, CliError> {
         let mut listing = match (self, origin) {
             (Self::Bucket(url), Origin::Bucket(store)) => {
                 let (mut listing, objects, url) = (Listing::default(), store.list().await?, url.to_string());
@@ -133,7 +133,7 @@ impl Source {
 }
 
 /// Adds an object of a bucket. Only its name says what it is: a request for each object would take long.
-fn add_object(listing: &mut Listing, selection: &Selection, bucket: &str, name: &Path, stamp: Stamp) {
+fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, name: &Path, stamp: Stamp) {
     let text = name.to_string_lossy();
     let parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
     let mut excluded = parents.filter_map(|folder| Some((folder, selection.exclude.reason(folder, folder, true)?)));
@@ -214,7 +214,7 @@ mod tests {
     fn objects_are_chosen_by_name() {
         let exclude = Exclude::new(vec![parse_pattern("drafts").unwrap()], Path::new("s3://abc"));
         let (mut listing, selection) =
-            (Listing::default(), Selection { prefix: "p/".into(), exclude, ..Selection::default() });
+            (Listing::default(), FileSelection { prefix: "p/".into(), exclude, ..FileSelection::default() });
         for (name, bytes) in
             [("a/b.jpg", 5), ("a", 0), ("0123", 5), ("a/drafts/c.jpg", 5), ("n.txt", 5), ("f.mp4", 5), ("x.avif", 5)]
         {
