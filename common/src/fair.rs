@@ -12,11 +12,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 #[derive(Debug)]
 pub struct FairQuota {
     total: usize,
-    used: Mutex<Used>,
+    used: Mutex<Usage>,
 }
 
 #[derive(Debug, Default)]
-struct Used {
+struct Usage {
     sum: usize,
     /// Amount per client, without zeros.
     by_client: HashMap<u64, usize>,
@@ -62,7 +62,7 @@ impl FairQuota {
         self.allows(&self.used.lock(), client, size)
     }
 
-    fn allows(&self, used: &Used, client: u64, size: usize) -> bool {
+    fn allows(&self, used: &Usage, client: u64, size: usize) -> bool {
         let free = self.total - used.sum;
         size <= free && used.by_client.get(&client).is_none_or(|own| *own <= free)
     }

@@ -83,7 +83,7 @@ fn check(name: &str, request: &[u8]) -> Result<(), Status> {
 
 /// Kinds of fields that take more memory than bytes on the wire.
 #[derive(Debug, Clone, Copy)]
-enum Part {
+enum FieldKind {
     /// A message: its index in [`Schema::messages`].
     Message(usize),
     /// Numbers, which may take a single byte each.
@@ -94,7 +94,7 @@ enum Part {
 struct Schema {
     by_name: HashMap<String, usize>,
     /// For each message, its fields by number.
-    messages: Vec<HashMap<u32, Part>>,
+    messages: Vec<HashMap<u32, FieldKind>>,
 }
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
@@ -104,9 +104,9 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let by_name: HashMap<String, usize> = found.iter().enumerate().map(|(i, (name, _))| (name.clone(), i)).collect();
     let parts = |message: &DescriptorProto| {
         let part = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
-            Type::Message => by_name.get(field.type_name()).copied().map(Part::Message),
+            Type::Message => by_name.get(field.type_name()).copied().map(FieldKind::Message),
             Type::String | Type::Bytes | Type::Float | Type::Double | Type::Fixed32 | Type::Fixed64 => None,
-            _ => Some(Part::Varints),
+            _ => Some(FieldKind::Varints),
         };
         message.field.iter().filter_map(|field| Some((field.number() as u32, part(field)?))).collect()
     };
@@ -137,8 +137,8 @@ impl Schema {
             // Left to the decoder, which reports what is wrong.
             let Some((inner, rest)) = bytes.split_at_checked(length) else { return Ok(()) };
             match part {
-                Part::Message(message) => self.count(*message, inner, depth - 1, fields)?,
-                Part::Varints => *fields += inner.len(),
+                FieldKind::Message(message) => self.count(*message, inner, depth - 1, fields)?,
+                FieldKind::Varints => *fields += inner.len(),
             }
             bytes = rest;
         }

@@ -143,7 +143,7 @@ pub(super) async fn put(
 
 /// One internal call, with the positions of its images in the request.
 #[derive(Debug, PartialEq, Eq)]
-struct Chunk {
+struct GroupBatch {
     group: GroupId,
     part: usize,
     positions: Vec<usize>,
@@ -151,7 +151,7 @@ struct Chunk {
 
 /// Splits a put into parts within the limits, in the order of the request. Then splits the `pending` images of each
 /// part by group. An image's part does not depend on the map, so that it keeps its request id while slots move.
-fn chunks(map: &ClusterMap, images: &[NewImage], pending: &[usize]) -> Vec<Chunk> {
+fn chunks(map: &ClusterMap, images: &[NewImage], pending: &[usize]) -> Vec<GroupBatch> {
     let mut chunks: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
     let (mut part, mut count, mut size) = (0, 0, 0);
     let mut pending = pending.iter().peekable();
@@ -165,7 +165,7 @@ fn chunks(map: &ClusterMap, images: &[NewImage], pending: &[usize]) -> Vec<Chunk
             chunks.entry((part, map.group_of(&image.id))).or_default().push(position);
         }
     }
-    chunks.into_iter().map(|((part, group), positions)| Chunk { group, part, positions }).collect()
+    chunks.into_iter().map(|((part, group), positions)| GroupBatch { group, part, positions }).collect()
 }
 
 /// The request id of one part of a write. The parts of one group are different commands and need different ids, which
@@ -184,7 +184,7 @@ fn part_id(request_id: &str, part: usize) -> String {
 /// Merges the answers in the order of the request. `epoch` is that of the latest map.
 fn merge_put(
     images: &[NewImage],
-    answers: Vec<(Chunk, Result<node::PutImagesResponse, ApiError>)>,
+    answers: Vec<(GroupBatch, Result<node::PutImagesResponse, ApiError>)>,
     epoch: u64,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     let mut results: Vec<_> =
@@ -192,7 +192,7 @@ fn merge_put(
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
     let (mut any, mut failure) = (false, None);
-    for (Chunk { group, positions, .. }, answer) in answers {
+    for (GroupBatch { group, positions, .. }, answer) in answers {
         let answer = answer.and_then(|answer| match (positions.len(), answer.results.len()) {
             (sent, got) if sent == got => Ok(answer),
             (sent, got) => {

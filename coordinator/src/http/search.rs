@@ -34,7 +34,7 @@ struct JsonQuery {
     like: Option<String>,
     text: Option<String>,
     #[serde(deserialize_with = "bounded::list::<_, _, MAX_PARTS>")]
-    parts: Vec<Part>,
+    parts: Vec<QueryTermJson>,
     k: u32,
     filter: Option<String>,
     min_score: Option<f32>,
@@ -47,7 +47,7 @@ struct JsonQuery {
 /// One part of a query with several.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Part {
+struct QueryTermJson {
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
     like: Option<String>,
@@ -55,7 +55,7 @@ struct Part {
     weight: Option<f32>,
 }
 
-impl Part {
+impl QueryTermJson {
     /// `path` is the part's field, followed by a dot.
     fn message(self, path: &str) -> Result<pb::WeightedTarget, ApiError> {
         use pb::weighted_target::Target;
@@ -110,11 +110,11 @@ impl JsonQuery {
     /// `path` is the query's field, followed by a dot.
     fn message(self, path: &str) -> Result<pb::Query, ApiError> {
         let Self { picture, embedding, like, text, .. } = self;
-        let whole = Part { picture, embedding, like, text, weight: None }.message(path)?;
+        let whole = QueryTermJson { picture, embedding, like, text, weight: None }.message(path)?;
         let target = match (whole.target, self.parts.is_empty()) {
             (target, true) => target.map(query::plain),
             (None, false) => {
-                let part = |(i, part): (usize, Part)| part.message(&format!("{path}parts[{i}]."));
+                let part = |(i, part): (usize, QueryTermJson)| part.message(&format!("{path}parts[{i}]."));
                 let parts = self.parts.into_iter().enumerate().map(part).collect::<Result<_, _>>()?;
                 Some(Target::Mixture(pb::Mixture { parts }))
             }
