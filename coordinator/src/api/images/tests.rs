@@ -77,7 +77,7 @@ fn part_ids_differ_and_repeat() {
 fn answers_of_groups_are_merged_in_the_order_of_the_request() {
     let images: Vec<_> = (0..3).map(|i| image(i, 1)).collect();
     let merged = |answers: [Result<node::PutImagesResponse, ApiError>; 2]| {
-        let chunks = [(1, vec![0, 2]), (2, vec![1])].map(|(group, positions)| Chunk { group, part: 0, positions });
+        let chunks = [(1, vec![0, 2]), (2, vec![1])].map(|(group, positions)| GroupBatch { group, part: 0, positions });
         merge_put(&images, chunks.into_iter().zip(answers).collect(), 4)
     };
     let done = |effects: &[PutEffect], index| {
