@@ -193,7 +193,7 @@ mod tests {
         assert_eq!((two.folder(), two.common_folder()), (None, root.canonicalize().ok()), "they are of two folders");
         assert!(of(&[a.clone(), root.clone()]).is_err_and(|e| e.to_string().contains("one folder")));
         assert!(of(&[a, "https://a/b.jpg".into()]).is_err_and(|e| e.to_string().contains("only URLs")));
-        assert!(of(&[root.join("none")]).is_err_and(|e| e.to_string().contains("there is no")));
+        assert!(of(&[root.join("none")]).is_err_and(|e| e.to_string().contains("no such file")));
     }
 
     #[test]
