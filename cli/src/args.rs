@@ -14,7 +14,7 @@ use crate::{backup, demo, eval};
 ///
 /// `omma serve` runs it on this machine; `omma demo` shows what a cluster can do.
 #[derive(Debug, Parser)]
-#[command(name = "omma", version, after_help = EXIT_CODES)]
+#[command(name = "omma", version, after_help = EXIT_CODES, mut_subcommands = without_client_flags)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -42,6 +42,17 @@ pub(crate) struct Global {
     /// Time limit of each request, including its retries.
     #[arg(long, global = true, value_name = "DURATION", default_value = "30s", value_parser = parse_timeout)]
     pub(crate) timeout: Duration,
+}
+
+/// Hides and refuses the flags of clients in commands that run servers. A server that accepted `--api-key` would seem to be
+/// protected.
+fn without_client_flags(command: clap::Command) -> clap::Command {
+    if !["serve", "shard", "coordinator", "demo"].contains(&command.get_name()) {
+        return command;
+    }
+    let refuse = |_: &str| Err::<String, _>("this flag is for commands that call a running Omma");
+    let flags = [("endpoint", "endpoint"), ("ca", "ca"), ("api_key", "api-key")];
+    command.args(flags.map(|(id, flag)| clap::Arg::new(id).long(flag).hide(true).value_parser(refuse)))
 }
 
 #[derive(Debug, Subcommand)]
@@ -136,6 +147,15 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn servers_refuse_the_flags_of_clients() {
+        assert!(Cli::try_parse_from(["omma", "serve"]).is_ok());
+        let error = Cli::try_parse_from(["omma", "serve", "--api-key", "k"]).unwrap_err().to_string();
+        assert!(error.contains("for commands that call a running Omma"), "{error}");
+        let help = Cli::try_parse_from(["omma", "serve", "--help"]).unwrap_err().to_string();
+        assert!(help.contains("--api-keys") && !help.contains("--api-key "), "{help}");
     }
 
     #[test]

@@ -23,7 +23,7 @@ fn timestamp(t: Option<&Timestamp>) -> Value {
 }
 
 pub(crate) fn collection(c: &Collection) -> Value {
-    // "f16"; null if the shard nodes decide.
+    // "i16"; null if the shard nodes decide.
     let quantization = match c.quantization() {
         Quantization::Unspecified => Value::Null,
         kind => json!(kind.as_str_name().trim_start_matches("QUANTIZATION_").to_lowercase()),

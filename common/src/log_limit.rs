@@ -39,11 +39,11 @@ impl LogLimit {
     }
 
     /// Asks for a line about an event; `None` if it must be skipped.
-    pub fn line(&self) -> Option<LogPermit> {
-        self.line_at(Instant::now())
+    pub fn try_acquire(&self) -> Option<LogPermit> {
+        self.try_acquire_at(Instant::now())
     }
 
-    fn line_at(&self, now: Instant) -> Option<LogPermit> {
+    fn try_acquire_at(&self, now: Instant) -> Option<LogPermit> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let past = state.at.map_or(0.0, |at| now.saturating_duration_since(at).as_secs_f64());
         state.left = (state.left + past * LINES).min(LINES);
@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn a_flood_becomes_a_few_lines_with_counts() {
         let (limit, begin) = (LogLimit::new(), Instant::now());
-        let lines = |now| (0..1000).filter_map(|_| limit.line_at(now)).map(|line| line.skipped).collect::<Vec<_>>();
+        let lines =
+            |now| (0..1000).filter_map(|_| limit.try_acquire_at(now)).map(|line| line.skipped).collect::<Vec<_>>();
         assert_eq!(lines(begin), [None; 20]);
         let later = lines(begin + Duration::from_millis(510));
         assert_eq!((later.len(), later[0]), (10, Some(980)));

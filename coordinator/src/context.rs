@@ -7,12 +7,13 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::QuotaGuard;
 use omma_common::shutdown::Shutdown;
+use omma_proto::RpcStatus;
 use prost::Message;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
-use crate::access::{Access, Admitted, Caller, ClientId, ClientLimits, RequestMemory};
-use crate::cluster_map::ClusterCache;
+use crate::access::{Access, Admitted, Caller, ClientId, ClientLimits, RefusalCost, RequestMemory, Scope};
+use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::Limits;
 use crate::scatter::hedge::HedgeDelay;
 
@@ -77,6 +78,60 @@ impl Context {
     /// Reserves memory for a shard node's answer until the request is answered.
     pub(crate) fn reserve(&self, answer: &impl Message) -> Result<(), ApiError> {
         self.memory.reserve(answer.encoded_len())
+    }
+
+    /// Checks the caller's right to what a message is about. The rights to an alias are those to its collection, as far
+    /// as this coordinator knows: [`Context::collection`] checks what is used in the end.
+    pub(crate) fn authorise(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
+        let Scope::CollectionOrAlias(name) = *scope else { return self.caller.authorise(scope) };
+        let map = self.cluster().known_map();
+        self.caller.authorise_collection(map.as_ref().map_or(name, |map| map.resolve(name)), name)
+    }
+
+    /// The collection of this name or alias, if the caller has the right to it.
+    pub(crate) async fn collection(&self, name: &str) -> Result<Arc<Collection>, ApiError> {
+        let collection = self.cluster().collection(name, self.deadline).await?;
+        self.caller.authorise_collection(&collection.entry.name, name)?;
+        Ok(collection)
+    }
+
+    /// Decides whether to repeat a call about `old` that failed with `error`. If `old` was deleted, and this
+    /// coordinator did not know that, returns the collection that has the name now. Otherwise returns the error.
+    pub(crate) async fn recreated_collection(
+        &self,
+        name: &str,
+        old: &Collection,
+        error: ApiError,
+    ) -> Result<Arc<Collection>, ApiError> {
+        if error.reason != Reason::CollectionNotFound {
+            return Err(error);
+        }
+        self.cluster().fresh_map(self.deadline).await?;
+        let new = self.collection(name).await?;
+        if new.entry.uid == old.entry.uid { Err(error) } else { Ok(new) }
+    }
+
+    /// How long to delay a refusal with this cost.
+    pub(crate) fn refusal_delay(&self, cost: Option<RefusalCost>) -> Duration {
+        let delay = |cost| self.coordinator.clients.refusals.delay(self.client, cost, tokio::time::Instant::now());
+        cost.map_or(Duration::ZERO, delay)
+    }
+
+    /// Delays an answer that refuses parts of the request. Each part is given with its bytes and its error, if any.
+    pub(crate) async fn delay_refused_parts<'a>(&self, parts: impl Iterator<Item = (usize, Option<&'a RpcStatus>)>) {
+        let bytes = parts.filter_map(|(bytes, error)| match RefusalCost::of_code(error?.code.into(), bytes) {
+            Some(RefusalCost::Bytes(bytes)) => Some(bytes),
+            _ => None,
+        });
+        self.delay_refusal(Some(bytes.sum()).filter(|bytes| *bytes > 0).map(RefusalCost::Bytes)).await;
+    }
+
+    /// Delays a refusal according to its cost, by half of the time that is left at most.
+    pub(crate) async fn delay_refusal(&self, cost: Option<RefusalCost>) {
+        let delay = self.refusal_delay(cost);
+        if !delay.is_zero() {
+            tokio::time::sleep(delay.min(self.deadline.left() / 2)).await;
+        }
     }
 }
 

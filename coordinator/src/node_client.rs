@@ -15,6 +15,7 @@ use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use parking_lot::Mutex;
+use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -26,8 +27,8 @@ use crate::error::{CallError, classify};
 
 /// A node that does not accept a connection, or a call on it, within this time counts as unreachable.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
-/// Interval of pings, and time for their answer: a silent node is noticed within twice this time.
-const KEEPALIVE: Duration = Duration::from_secs(2);
+/// A connection is closed if a ping is not answered for this long.
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node is the last choice after a failure.
 const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(1);
 /// The same after an abandoned call: a hedged call was faster, or the deadline passed.
@@ -36,7 +37,7 @@ const AVOID_AFTER_ABANDONED: Duration = Duration::from_millis(250);
 const MIN_ABANDONED_TIME: Duration = Duration::from_millis(20);
 
 /// A connection to a shard node, or the services of one in this process.
-type Transport = BoxCloneSyncService<Request<Body>, Response<Body>, Status>;
+pub(crate) type Transport = BoxCloneSyncService<Request<Body>, Response<Body>, Status>;
 
 /// The client of one shard node.
 #[derive(Debug)]
@@ -79,32 +80,91 @@ impl Drop for InFlight<'_> {
     }
 }
 
-/// Defines one method per remote call, which passes on the deadline and the trace context and classifies errors.
-macro_rules! calls {
-    ($($client:ident { $($name:ident($request:ty) -> $response:ty;)* })*) => {
-        $($(
-            pub(crate) async fn $name(&self, deadline: Deadline, message: $request) -> Result<$response, CallError> {
-                let rpc = stringify!($name);
-                let call = async {
-                    let mut counted = InFlight::enter(self);
-                    let transport = self.ready(deadline).await?;
-                    counted.begun = Some(Instant::now());
-                    let mut client = $client::new(transport)
-                        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-                        .max_encoding_message_size(MAX_MESSAGE_BYTES);
-                    let answer = deadline.run(rpc, client.$name(deadline.request(message))).await?;
-                    let classified = self.classified(answer.map(tonic::Response::into_inner));
-                    counted.answered = !classified.as_ref().is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
-                    classified
-                };
-                let span = || tracing::debug_span!("call", otel.name = rpc, otel.kind = "client", node = self.address);
-                call.instrument(telemetry::child(span)).await
+/// Whether a call changes anything.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CallKind {
+    /// A read, which can be repeated freely.
+    Read,
+    /// A write. It carries a request id, so that it can be repeated. If it ends without an answer, the error says that
+    /// its outcome is unknown.
+    Write,
+}
+
+/// The request of an RPC of the shard nodes.
+pub(crate) trait NodeRequest: Clone + Send + Sync {
+    type Response: Message;
+    const RPC: &str;
+    const KIND: CallKind;
+
+    /// The shard group and the collection that the request is for, if it is for any.
+    fn target(&mut self) -> Option<&mut node::Target>;
+
+    fn send(
+        request: tonic::Request<Self>,
+        to: Transport,
+    ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+}
+
+/// Implements [`NodeRequest`] for each line: the kind of the call, the RPC, and the request's field with its target.
+macro_rules! requests {
+    ($($client:ident { $($kind:ident $rpc:ident($request:ident $(. $target:ident)?) -> $response:ident;)* })*) => {
+        $($(impl NodeRequest for node::$request {
+            type Response = node::$response;
+            const RPC: &str = stringify!($rpc);
+            const KIND: CallKind = CallKind::$kind;
+
+            fn target(&mut self) -> Option<&mut node::Target> {
+                None $(.or(self.$target.as_mut()))?
             }
-        )*)*
+
+            async fn send(request: tonic::Request<Self>, to: Transport) -> Result<Self::Response, Status> {
+                let mut client = $client::new(to)
+                    .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                    .max_encoding_message_size(MAX_MESSAGE_BYTES);
+                Ok(client.$rpc(request).await?.into_inner())
+            }
+        })*)*
     };
 }
 
+requests! {
+    ShardServiceClient {
+        Write put_images(PutImagesRequest.target) -> PutImagesResponse;
+        Write delete_images(DeleteImagesRequest.target) -> DeleteImagesResponse;
+        Write delete_matching(DeleteMatchingRequest.target) -> DeleteMatchingResponse;
+        Write import_records(ImportRecordsRequest.target) -> ImportRecordsResponse;
+        Write drop_collection(DropCollectionRequest.target) -> DropCollectionResponse;
+        Read get_images(GetImagesRequest.target) -> GetImagesResponse;
+        Read search_group(SearchGroupRequest.target) -> SearchGroupResponse;
+        Read list_group(ListGroupRequest.target) -> ListGroupResponse;
+        Read count_group(CountGroupRequest.target) -> CountGroupResponse;
+        Read begin_group_backup(BeginGroupBackupRequest.target) -> BeginGroupBackupResponse;
+        Read read_group_backup(ReadGroupBackupRequest.target) -> ReadGroupBackupResponse;
+        Read encode_picture(EncodePictureRequest) -> EncodePictureResponse;
+        Read encode_text(EncodeTextRequest) -> EncodeTextResponse;
+        Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;
+    }
+    MetadataServiceClient {
+        Write propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse;
+        Read get_metadata(GetMetadataRequest) -> GetMetadataResponse;
+    }
+}
+
 impl NodeClient {
+    /// Sends `request` once, with the deadline and the trace context. The error says what to do next.
+    pub(crate) async fn call<R: NodeRequest>(&self, deadline: Deadline, request: R) -> Result<R::Response, CallError> {
+        let call = async {
+            let mut counted = InFlight::enter(self);
+            let transport = self.ready(deadline).await?;
+            counted.begun = Some(Instant::now());
+            let answer = self.classified(deadline.run(R::RPC, R::send(deadline.request(request), transport)).await?);
+            counted.answered = !answer.as_ref().is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
+            answer
+        };
+        let span = || tracing::debug_span!("call", otel.name = R::RPC, otel.kind = "client", node = self.address);
+        call.instrument(telemetry::child(span)).await
+    }
+
     /// Running and waiting calls: how busy the node is with this coordinator.
     pub(crate) fn in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Relaxed)
@@ -153,29 +213,6 @@ impl NodeClient {
         }
         classified
     }
-
-    calls! {
-        ShardServiceClient {
-            put_images(node::PutImagesRequest) -> node::PutImagesResponse;
-            delete_images(node::DeleteImagesRequest) -> node::DeleteImagesResponse;
-            get_images(node::GetImagesRequest) -> node::GetImagesResponse;
-            search_group(node::SearchGroupRequest) -> node::SearchGroupResponse;
-            encode_picture(node::EncodePictureRequest) -> node::EncodePictureResponse;
-            encode_text(node::EncodeTextRequest) -> node::EncodeTextResponse;
-            list_group(node::ListGroupRequest) -> node::ListGroupResponse;
-            count_group(node::CountGroupRequest) -> node::CountGroupResponse;
-            delete_matching(node::DeleteMatchingRequest) -> node::DeleteMatchingResponse;
-            begin_group_backup(node::BeginGroupBackupRequest) -> node::BeginGroupBackupResponse;
-            read_group_backup(node::ReadGroupBackupRequest) -> node::ReadGroupBackupResponse;
-            import_records(node::ImportRecordsRequest) -> node::ImportRecordsResponse;
-            drop_collection(node::DropCollectionRequest) -> node::DropCollectionResponse;
-            get_node_status(node::GetNodeStatusRequest) -> node::GetNodeStatusResponse;
-        }
-        MetadataServiceClient {
-            get_metadata(node::GetMetadataRequest) -> node::GetMetadataResponse;
-            propose_metadata(node::ProposeMetadataRequest) -> node::ProposeMetadataResponse;
-        }
-    }
 }
 
 /// The clients by address, created on first use.
@@ -218,18 +255,8 @@ impl Nodes {
 
     /// One HTTP/2 connection to `address`, made when first used.
     fn connection(&self, address: &str) -> Result<Transport, ApiError> {
-        let endpoint = self
-            .dialer
-            .endpoint(address)
-            .map_err(|e| ApiError::new(Reason::NodeUnreachable, format!("a shard node's address is wrong: {e}")))?;
-        let channel = endpoint
-            .connect_timeout(CONNECT_WAIT)
-            .http2_keep_alive_interval(KEEPALIVE)
-            .keep_alive_timeout(KEEPALIVE)
-            .keep_alive_while_idle(true)
-            .initial_stream_window_size(4 << 20)
-            .initial_connection_window_size(16 << 20)
-            .connect_with_connector_lazy(self.dialer.clone());
+        let wrong = |e| ApiError::new(Reason::NodeUnreachable, format!("a shard node's address is wrong: {e}"));
+        let channel = self.dialer.node_channel(address, PING_TIMEOUT).map_err(wrong)?;
         Ok(Transport::new(channel.map_err(|e| Status::from_error(e.into()))))
     }
 
@@ -263,7 +290,7 @@ mod tests {
     async fn refused(nodes: &Nodes) {
         let client = nodes.get("127.0.0.1:1").unwrap();
         let deadline = Deadline::after(Duration::from_secs(5));
-        let error = client.get_node_status(deadline, node::GetNodeStatusRequest {}).await.unwrap_err();
+        let error = client.call(deadline, node::GetNodeStatusRequest {}).await.unwrap_err();
         assert_eq!((error.next, error.error.reason), (RetryAction::OtherReplica, Reason::NodeUnreachable));
         assert!(client.is_avoided());
         assert_eq!(client.in_flight(), 0);

@@ -9,30 +9,18 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::Group;
-use prost::Message;
+use omma_proto::internal::v1::{CountGroupRequest, Group, ListGroupRequest, SearchGroupRequest};
 use tonic::Code;
 
 use crate::cluster_map::leaders::{Leader, Leaders, next_node};
-use crate::cluster_map::{ClusterCache, ClusterMap};
+use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::context::Context;
 use crate::error::{CallError, RetryAction, group_removed};
-use crate::node_client::NodeClient;
+use crate::node_client::{CallKind, NodeClient, NodeRequest};
 use crate::scatter::freshness::Freshness;
-use crate::scatter::hedge::HedgeDelay;
 use crate::scatter::merge::Answers;
 use crate::scatter::replica::call_replica;
 use crate::scatter::retry_budget::RetryBudget;
-
-/// Whether a call changes anything.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CallKind {
-    /// A read, which can be repeated freely.
-    Read,
-    /// A write. It carries a request id, so that it can be repeated. If it ends without an answer, the error says that
-    /// its outcome is unknown.
-    Write,
-}
 
 /// The failed tries of a call.
 #[derive(Debug, Default)]
@@ -126,45 +114,129 @@ pub(crate) fn outcome_unknown(error: ApiError) -> ApiError {
     }
 }
 
-/// What the calls of one read have in common.
-pub(crate) struct GroupReader<'a> {
-    pub(crate) context: &'a Context,
-    pub(crate) freshness: &'a Freshness,
-    /// When a second replica is asked.
-    pub(crate) hedge: &'a HedgeDelay,
+/// Sends `request` to the leader of `group` until it answers, refuses permanently, or reports that slots have moved, or
+/// until `deadline` is near.
+///
+/// Tries with an unknown outcome are repeated: a write must have a request id.
+pub(crate) async fn call_leader<R: NodeRequest>(
+    cluster: &ClusterCache,
+    group: GroupId,
+    deadline: Deadline,
+    request: R,
+) -> Result<R::Response, ApiError> {
+    let (mut attempts, mut backoff) = (Attempts::default(), Backoff::in_cluster());
+    loop {
+        let map = cluster.map().await?;
+        let replicas = map.replicas(group);
+        if replicas.is_empty() {
+            attempts.last = Some(group_removed(group).into());
+            return Err(attempts.outcome(group, R::KIND));
+        }
+        let leader = cluster.leaders.borrow().of(group);
+        let mut step = Step::Later;
+        if let Some(node) = next_node(leader.node_id, replicas, &attempts.failed) {
+            let answer = match client_of(cluster, &map, node, &leader) {
+                // A silent leader delays a call by no more than an election.
+                Ok(client) => tokio::select! {
+                    biased;
+                    answer = client.call(deadline, map.stamp(&request)) => answer,
+                    error = other_leader_elected(cluster, group, node, leader.term) => Err(error.into()),
+                },
+                Err(error) => Err(error.into()),
+            };
+            match answer {
+                Ok(answer) => return Ok(answer),
+                Err(error) => step = attempts.failed(node, error, cluster, group),
+            }
+        }
+        if step == Step::Later && cluster.wait_for_new_map(&mut backoff, deadline).await {
+            attempts.begin_round(replicas);
+        } else if step != Step::Now {
+            return Err(attempts.outcome(group, R::KIND));
+        }
+    }
 }
 
-impl<'a> GroupReader<'a> {
-    /// For reads that take as long as searches.
-    pub(crate) fn new(context: &'a Context, freshness: &'a Freshness) -> Self {
-        Self { context, freshness, hedge: &context.coordinator.search_hedge }
-    }
+/// The client of `node`. A leader hint may know its address before the map does.
+fn client_of(
+    cluster: &ClusterCache,
+    map: &ClusterMap,
+    node: NodeId,
+    leader: &Leader,
+) -> Result<Arc<NodeClient>, ApiError> {
+    let hinted = leader.address.as_deref().filter(|_| leader.node_id == Some(node));
+    let unknown = || ApiError::new(Reason::NodeUnreachable, format!("the address of node {node} is not known"));
+    cluster.nodes.get(map.address(node).or(hinted).ok_or_else(unknown)?)
+}
 
-    /// Calls one group with `call(node, map)`: its leader, or any replica if that is fresh enough.
-    pub(crate) async fn one<T, F, Fut>(&self, group: GroupId, budget: RetryBudget, call: F) -> Result<T, ApiError>
-    where
-        T: Message,
-        F: Fn(Arc<NodeClient>, &ClusterMap) -> Fut,
-        Fut: Future<Output = Result<T, CallError>>,
-    {
-        let cluster = self.context.cluster();
+/// Waits until another node than `node` leads `group`, in a later term than `term`.
+async fn other_leader_elected(cluster: &ClusterCache, group: GroupId, node: NodeId, term: u64) -> ApiError {
+    let is_replaced = |leaders: &Leaders| {
+        let now = leaders.of(group);
+        now.term > term && now.node_id.is_some_and(|id| id != node)
+    };
+    // This cannot fail, because `cluster` has the sender.
+    drop(cluster.leaders.subscribe().wait_for(is_replaced).await);
+    ApiError::new(Reason::OutcomeUnknown, format!("node {node} did not answer before another leader was elected"))
+}
+
+/// A read that is sent to all groups, each of which answers for its slots.
+pub(crate) trait ScatterRequest: NodeRequest {
+    /// A copy with the fields that `reader` knows for `group`.
+    fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self;
+}
+
+macro_rules! scatter_requests {
+    ($($request:ty),*) => {
+        $(impl ScatterRequest for $request {
+            fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self {
+                Self {
+                    target: Some(reader.collection.target(group.group_id)),
+                    slots: group.slots.clone(),
+                    consistency: reader.freshness.consistency as i32,
+                    min_applied_index: reader.freshness.min_applied_index(group.group_id),
+                    client: reader.context.client.0,
+                    ..self.clone()
+                }
+            }
+        })*
+    };
+}
+
+scatter_requests!(SearchGroupRequest, ListGroupRequest, CountGroupRequest);
+
+/// What the calls of one read have in common.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupReader<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) collection: &'a Collection,
+    pub(crate) freshness: &'a Freshness,
+}
+
+impl GroupReader<'_> {
+    /// Sends `request` to one group: to its leader, or to any replica if that is fresh enough.
+    pub(crate) async fn one<R: NodeRequest>(
+        self,
+        group: GroupId,
+        budget: RetryBudget,
+        request: R,
+    ) -> Result<R::Response, ApiError> {
         let answer = match self.freshness.needs_leader() {
-            true => call_leader(cluster, group, CallKind::Read, budget.deadline, call).await?,
-            false => call_replica(cluster, group, budget, self.hedge, call).await?,
+            true => call_leader(self.context.cluster(), group, budget.deadline, request).await?,
+            false => call_replica(&self.context.coordinator, group, budget, request).await?,
         };
         self.context.reserve(&answer)?;
         Ok(answer)
     }
 
-    /// Asks every group that has slots with `call(node, map, group)`. `group` is of one map, even if a retry uses a newer
-    /// one: each call must ask for its slots, so that every image is in one answer only.
-    pub(crate) async fn all<T, F, Fut>(self, allow_partial: bool, call: F) -> Result<Answers<T>, ApiError>
-    where
-        T: Message,
-        F: Fn(Arc<NodeClient>, &ClusterMap, &Group) -> Fut,
-        Fut: Future<Output = Result<T, CallError>>,
-    {
-        let (reader, cluster, deadline, call) = (&self, self.context.cluster(), self.context.deadline, &call);
+    /// Sends `request` to every group that has slots. The slots are those of one map, even if a retry uses a newer one, so
+    /// that every image is in one answer only.
+    pub(crate) async fn all<R: ScatterRequest>(
+        self,
+        request: &R,
+        allow_partial: bool,
+    ) -> Result<Answers<R::Response>, ApiError> {
+        let (cluster, deadline) = (self.context.cluster(), self.context.deadline);
         let mut backoff = Backoff::in_cluster();
         loop {
             let map = cluster.map_since(self.freshness.min_epoch(), deadline).await?;
@@ -174,7 +246,7 @@ impl<'a> GroupReader<'a> {
                 false => asked.iter().map(|_| RetryBudget::independent(deadline)).collect(),
             };
             let calls = asked.into_iter().zip(budgets).map(|(group, budget)| async move {
-                let answer = reader.one(group.group_id, budget, |node, map| call(node, map, group));
+                let answer = self.one(group.group_id, budget, request.for_group(&self, group));
                 match deadline.run("the request to a shard group", answer).await.flatten() {
                     Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
                     answer => Ok((group.group_id, answer)),
@@ -185,80 +257,6 @@ impl<'a> GroupReader<'a> {
             if answers.is_ok() || !cluster.wait_for_new_map(&mut backoff, deadline).await {
                 return answers;
             }
-        }
-    }
-}
-
-/// Calls the leader of `group` with `call(node, map)` until it answers, refuses permanently, or reports that slots have
-/// moved, or until `deadline` is near.
-///
-/// Tries with an unknown outcome are repeated: a write must have a request id, the same for each try.
-pub(crate) async fn call_leader<T, F, Fut>(
-    cluster: &ClusterCache,
-    group: GroupId,
-    kind: CallKind,
-    deadline: Deadline,
-    call: F,
-) -> Result<T, ApiError>
-where
-    F: Fn(Arc<NodeClient>, &ClusterMap) -> Fut,
-    Fut: Future<Output = Result<T, CallError>>,
-{
-    let (mut attempts, mut backoff) = (Attempts::default(), Backoff::in_cluster());
-    loop {
-        let map = cluster.map().await?;
-        let replicas = map.replicas(group);
-        if replicas.is_empty() {
-            attempts.last = Some(group_removed(group).into());
-            return Err(attempts.outcome(group, kind));
-        }
-        let leader = cluster.leaders.borrow().of(group);
-        let step = match next_node(leader.node_id, replicas, &attempts.failed) {
-            None => Step::Later,
-            Some(node) => match attempt(cluster, &map, group, node, leader, &call).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => attempts.failed(node, error, cluster, group),
-            },
-        };
-        if step == Step::Later && cluster.wait_for_new_map(&mut backoff, deadline).await {
-            attempts.begin_round(replicas);
-        } else if step != Step::Now {
-            return Err(attempts.outcome(group, kind));
-        }
-    }
-}
-
-/// One try at `node`. It ends when another node is elected in a later term than that of the known `leader`, so that a
-/// silent leader delays a call by no more than an election.
-async fn attempt<T, F, Fut>(
-    cluster: &ClusterCache,
-    map: &ClusterMap,
-    group: GroupId,
-    node: NodeId,
-    leader: Leader,
-    call: &F,
-) -> Result<T, CallError>
-where
-    F: Fn(Arc<NodeClient>, &ClusterMap) -> Fut,
-    Fut: Future<Output = Result<T, CallError>>,
-{
-    let hinted = leader.address.as_deref().filter(|_| leader.node_id == Some(node));
-    let Some(address) = map.address(node).or(hinted) else {
-        let error = ApiError::new(Reason::NodeUnreachable, format!("the address of node {node} is not known"));
-        return Err(error.into());
-    };
-    let client = cluster.nodes.get(address)?;
-    let mut leaders = cluster.leaders.subscribe();
-    let is_replaced = |leaders: &Leaders| {
-        let now = leaders.of(group);
-        now.term > leader.term && now.node_id.is_some_and(|id| id != node)
-    };
-    tokio::select! {
-        biased;
-        answer = call(client, map) => answer,
-        Ok(_) = leaders.wait_for(is_replaced) => {
-            let text = format!("node {node} did not answer before another leader was elected");
-            Err(ApiError::new(Reason::OutcomeUnknown, text).into())
         }
     }
 }

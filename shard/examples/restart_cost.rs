@@ -2,7 +2,7 @@
 //! data folder of a node that does not run.
 //!
 //! Prints how long it takes to read the checkpoints, and to open the state until it can be searched.
-//! With `--rebuild` it removes the checkpoints and prints how long building the graphs from the records takes instead.
+//! With `--rebuild` it removes the checkpoints of all groups, and prints how long building the graphs from the records takes instead.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -23,11 +23,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let store = Store::open(Path::new(folder), CACHE_BYTES)?;
     println!("opening the store: {:.2?}", begin.elapsed());
     if rest.iter().any(|a| a == "--rebuild") {
-        offline::remove_checkpoints(&store, group)?;
+        std::fs::remove_dir_all(Path::new(folder).join("checkpoints"))?;
     } else {
         let begin = Instant::now();
-        let bytes = offline::read_checkpoints(&store, group)?;
-        println!("reading the {} MiB of its checkpoints from sled: {:.2?}", bytes >> 20, begin.elapsed());
+        let images = offline::read_checkpoints(&store, group)?;
+        println!("reading the checkpoints of {images} images from sled into memory: {:.2?}", begin.elapsed());
     }
     let begin = Instant::now();
     let state = ImageState::open(store, group, &ImagesConfig::default())?;

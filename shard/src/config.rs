@@ -64,7 +64,7 @@ pub struct ShardArgs {
     /// a snapshot. The log's files take up to twice as much as its entries, and 100 MiB more for each node.
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub keep_logs_mib: u64,
-    /// Precision of the vectors in the index, for collections that do not set it: f16 (16-bit integers, the default), or i8
+    /// Precision of the vectors in the index, for collections that do not set it: i16 (2 bytes per number, the default), or i8
     /// (1 byte: less memory, but each search reads more embeddings). Hits are always ranked by the exact f32 embeddings. A
     /// change rebuilds the graphs.
     #[arg(long)]

@@ -5,12 +5,10 @@
 //! accepts no log entries from other replicas either. So acknowledged writes can still be applied, images can be deleted,
 //! and the disk is never full when the store writes: after a failed write, the store accepts no others.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use omma_proto::internal::v1::DiskSpaceLevel;
+use rustix::fs::{StatVfs, statvfs};
 
 /// Too little disk space is free.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,27 +26,20 @@ pub struct DiskFull {
     pub wanted: u64,
 }
 
-type Measure = Arc<dyn Fn(&Path) -> io::Result<u64> + Send + Sync>;
-
-/// Measures the free space of one disk. Clones measure the same disk.
-#[derive(Clone)]
+/// Measures the free space of one disk.
+#[derive(Debug, Clone)]
 pub struct DiskSpace {
     folder: PathBuf,
     /// Bytes that must stay free.
     pub(crate) reserve: u64,
-    measure: Measure,
-}
-
-impl fmt::Debug for DiskSpace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DiskSpace").field("folder", &self.folder).field("keep", &self.reserve).finish_non_exhaustive()
-    }
+    /// Free bytes that tests report instead of the disk's.
+    pretended: Option<u64>,
 }
 
 impl DiskSpace {
     /// For the disk of `folder`, of which `reserve` bytes must stay free; 0 turns the checks off.
     pub fn new(folder: &Path, reserve: u64) -> Self {
-        Self { folder: folder.to_owned(), reserve, measure: Arc::new(free) }
+        Self { folder: folder.to_owned(), reserve, pretended: None }
     }
 
     /// Turns the checks off.
@@ -56,15 +47,10 @@ impl DiskSpace {
         Self::new(Path::new("."), 0)
     }
 
-    /// Takes the free space from `measure` instead of a disk.
-    #[cfg(test)]
-    pub(crate) fn measured(reserve: u64, measure: impl Fn() -> io::Result<u64> + Send + Sync + 'static) -> Self {
-        Self { folder: "disk".into(), reserve, measure: Arc::new(move |_| measure()) }
-    }
-
-    /// Free bytes; `None` if they cannot be measured.
+    /// Free bytes that this process may use; `None` if they cannot be measured.
     pub(crate) fn free(&self) -> Option<u64> {
-        (self.measure)(&self.folder).ok()
+        let bytes = |disk: StatVfs| disk.f_bavail.saturating_mul(disk.f_frsize);
+        self.pretended.or_else(|| statvfs(&self.folder).ok().map(bytes))
     }
 
     /// How much space is left for new images. `Ample` is at least a quarter more than the reserve.
@@ -100,55 +86,40 @@ impl DiskSpace {
     }
 }
 
-/// Free bytes on the disk of `folder` that this process may use.
-fn free(folder: &Path) -> io::Result<u64> {
-    let disk = rustix::fs::statvfs(folder)?;
-    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
-}
-
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU64, Ordering};
-
     use super::*;
+
+    impl DiskSpace {
+        pub(crate) fn with_free(reserve: u64, free: u64) -> Self {
+            Self { folder: "disk".into(), reserve, pretended: Some(free) }
+        }
+    }
 
     #[test]
     fn less_free_space_allows_fewer_writes() {
-        let left = Arc::new(AtomicU64::new(0));
-        let disk_space = DiskSpace::measured(400, {
-            let left = left.clone();
-            move || Ok(left.load(Ordering::Relaxed))
-        });
         let may = |free: u64| {
-            left.store(free, Ordering::Relaxed);
-            [
-                disk_space.check_for_images().is_ok(),
-                disk_space.check_for_file(50).is_ok(),
-                disk_space.check_for_log().is_ok(),
-            ]
+            let disk = DiskSpace::with_free(400, free);
+            [disk.check_for_images().is_ok(), disk.check_for_file(50).is_ok(), disk.check_for_log().is_ok()]
         };
         assert_eq!(may(400), [true, true, true]);
         assert_eq!(may(399), [false, true, true]);
         assert_eq!(may(249), [false, false, true]);
         assert_eq!(may(99), [false, false, false]);
-        let levels = [399, 400, 499, 500].map(|free| {
-            left.store(free, Ordering::Relaxed);
-            disk_space.assess()
-        });
+        let levels = [399, 400, 499, 500].map(|free| DiskSpace::with_free(400, free).assess());
         assert_eq!(
             levels,
             [DiskSpaceLevel::None, DiskSpaceLevel::Little, DiskSpaceLevel::Little, DiskSpaceLevel::Ample]
         );
-        left.store(99, Ordering::Relaxed);
-        let error = disk_space.check_for_images().unwrap_err();
+        let error = DiskSpace::with_free(400, 99).check_for_images().unwrap_err();
         assert_eq!((error.free, error.wanted), (99, 400));
     }
 
     #[test]
     fn a_disk_that_cannot_be_measured_is_not_full() {
-        let disk_space = DiskSpace::measured(400, || Err(io::ErrorKind::NotFound.into()));
+        let disk_space = DiskSpace::new(Path::new("/no/such/folder"), 400);
         assert!(disk_space.check_for_images().is_ok() && disk_space.free().is_none());
-        let unchecked = DiskSpace::measured(0, || Ok(0));
+        let unchecked = DiskSpace::with_free(0, 0);
         assert!(
             unchecked.check_for_file(50).is_ok() && unchecked.assess() == DiskSpaceLevel::Ample,
             "no checks were asked for"

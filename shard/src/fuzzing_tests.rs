@@ -105,7 +105,7 @@ fn pictures() -> Vec<Vec<u8>> {
 }
 
 fn a_graph(precision: u8) -> Vec<u8> {
-    let precision = [Precision::F32, Precision::F16, Precision::I8][usize::from(precision)];
+    let precision = [Precision::I16, Precision::I8][usize::from(precision % 2)];
     let small = IndexConfig {
         precision,
         connectivity: 4,
@@ -161,7 +161,7 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
             nodes,
             groups,
             encoder_space: space(),
-            rules: 0,
+            feature_level: 0,
         }),
         Command::PutNode(node::PutNode { node: Some(one(3)) }),
         Command::CreateCollection(node::CreateCollection {
@@ -177,7 +177,7 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         Command::RemoveNode(node::RemoveNode { node_id: 1 }),
         Command::SetMovesPaused(node::SetMovesPaused { paused: true }),
         Command::MarkCollectionDeleting(node::MarkCollectionDeleting { name: "photos".into() }),
-        Command::RaiseRules(node::RaiseRules { rules: 1 }),
+        Command::RaiseFeatureLevel(node::RaiseFeatureLevel { feature_level: 1 }),
         Command::RemoveCollection(node::RemoveCollection { collection_uid: 1, last_group_id: 1 }),
     ];
     commands.into_iter().map(|c| node::MetadataCommand { command: Some(c) }).collect()
@@ -259,6 +259,7 @@ fn records() -> Vec<Vec<u8>> {
     let manifest = node::CheckpointManifest {
         watermark: 4096,
         graph_count: 1,
+        collection: None,
         files: Some(node::CheckpointFiles {
             parts: 2,
             digest: vec![3; 32].into(),

@@ -17,9 +17,10 @@ pub fn runtime() -> io::Result<Runtime> {
     builder.enable_all().build()
 }
 
-/// Runs `work` on a thread that may block. Panics if `work` panics.
+/// Runs `work` on a thread that may block, in the current span. Panics if `work` panics.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    let span = tracing::Span::current();
+    match tokio::task::spawn_blocking(move || span.in_scope(work)).await {
         Ok(value) => value,
         // Blocking work is cancelled only when the runtime shuts down, which also ends this task.
         Err(error) if error.is_cancelled() => std::future::pending().await,

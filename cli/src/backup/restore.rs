@@ -82,7 +82,11 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
 /// Creates the collection, or checks that an existing one may be used.
 async fn prepare(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
     let space = VectorSpace { id: manifest.vector_space.clone(), dimension: manifest.dimension };
-    let quantization = Quantization::from_str_name(&manifest.quantization).unwrap_or_default();
+    let quantization = match manifest.quantization.as_str() {
+        // Its names in older backups.
+        "QUANTIZATION_F16" | "QUANTIZATION_F32" => Quantization::I16,
+        name => Quantization::from_str_name(name).unwrap_or_default(),
+    };
     let (without_thumbnails, picture_url) = (manifest.without_thumbnails, manifest.picture_url.clone());
     let (vector_space, expiry_attribute) = (Some(space.clone()), manifest.expiry_attribute.clone());
     let options = CollectionOptions { vector_space, quantization, without_thumbnails, picture_url, expiry_attribute };

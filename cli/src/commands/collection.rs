@@ -48,7 +48,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "N", requires = "vector_space",
           value_parser = clap::value_parser!(u32).range(1..=i64::from(omma_common::limits::MAX_DIMENSION)))]
     dimension: Option<u32>,
-    /// Precision of the vectors in the index; the shard nodes' setting if left out (f16 by default). i8 takes half the
+    /// Precision of the vectors in the index; the shard nodes' setting if left out (i16 by default). i8 takes half the
     /// memory, and finds fewer of the best hits if many images are nearly the same.
     #[arg(long, value_name = "KIND", value_parser = quantization())]
     quantization: Option<Quantization>,
@@ -81,11 +81,7 @@ pub(crate) struct Changes {
 
 /// Precision of the vectors in HNSW graphs. Hits are always ranked by the exact embeddings.
 fn quantization() -> impl TypedValueParser<Value = Quantization> {
-    let kinds = [
-        ("f32", "the same as f16"),
-        ("f16", "2 bytes per dimension"),
-        ("i8", "1 byte per dimension: the least memory"),
-    ];
+    let kinds = [("i16", "2 bytes per dimension"), ("i8", "1 byte per dimension: the least memory")];
     PossibleValuesParser::new(kinds.map(|(name, help)| PossibleValue::new(name).help(help)))
         .map(|name| Quantization::from_str_name(&format!("QUANTIZATION_{}", name.to_uppercase())).unwrap_or_default())
 }

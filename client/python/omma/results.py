@@ -46,12 +46,11 @@ EFFECTS: Mapping[int, Effect] = {
     pb.PUT_EFFECT_UNCHANGED: "unchanged",
 }
 
-Quantization: TypeAlias = Literal["f32", "f16", "i8"]
-"""The precision of the embeddings in the search index. `f32` is the same as `f16`; `i8` takes half as much memory."""
+Quantization: TypeAlias = Literal["i16", "i8"]
+"""The precision of the embeddings in the search index. `i8` takes half as much memory as `i16`."""
 
 QUANTIZATIONS: Mapping[Quantization, pb.Quantization] = {
-    "f32": pb.QUANTIZATION_F32,
-    "f16": pb.QUANTIZATION_F16,
+    "i16": pb.QUANTIZATION_I16,
     "i8": pb.QUANTIZATION_I8,
 }
 

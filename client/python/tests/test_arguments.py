@@ -134,7 +134,7 @@ WRONG_ARGUMENTS: dict[str, tuple[Callable[[Any], Any], str]] = {
     "order": (lambda photos: photos.page(order="asc"), "'newest' or 'oldest', not 'asc'; order_by="),
     "size": (lambda photos: photos.page(size=0), "size must be a number from 1 to 1000, not 0"),
     "dimension": (lambda _: omma.connect().collection("a", create=True, dimension=0), "from 1 to 8192, not 0"),
-    "precision": (lambda _: omma.connect().collection("a", quantization="int8"), "one of f32, f16, i8, not 'int8'"),  # type: ignore[arg-type]
+    "precision": (lambda _: omma.connect().collection("a", quantization="int8"), "one of i16, i8, not 'int8'"),  # type: ignore[arg-type]
     "name": (lambda _: omma.connect().collection(5), "the name must be a text, not 5"),  # type: ignore[arg-type]
     "port": (lambda _: omma.connect("localhost:abc"), "'localhost:abc' is not a valid endpoint"),
 }

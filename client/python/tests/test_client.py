@@ -157,7 +157,7 @@ def test_errors_say_what_to_do(db: omma.Client, photos: omma.Collection) -> None
 
 def test_collections_of_own_embeddings(db: omma.Client) -> None:
     vectors = db.collection("vectors", create=True, dimension=3, vector_space="mine", picture_url="https://example.com/{id}")
-    assert db.collection("precise", create=True, dimension=3, quantization="f16").info().quantization == "f16"
+    assert db.collection("precise", create=True, dimension=3, quantization="i16").info().quantization == "i16"
     vectors.put("x", [1.0, 0.0, 0.0])
     assert vectors.search([2.0, 0.0, 0.0])[0].score == 1
     info = vectors.info()

@@ -114,7 +114,7 @@ async fn secure(
     let stream = match accepted.unwrap_or_else(|late| Err(late.into())) {
         Ok(stream) => stream,
         Err(error) => {
-            if let Some(LogPermit { skipped }) = FAILED.line() {
+            if let Some(LogPermit { skipped }) = FAILED.try_acquire() {
                 tracing::info!(%address, %error, skipped, "refused a connection: its TLS handshake failed");
             }
             return None;

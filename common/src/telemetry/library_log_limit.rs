@@ -12,7 +12,7 @@ const LIBRARIES: usize = 64;
 pub(super) fn is_written(about: &Metadata<'_>) -> bool {
     static THEIRS: [LogLimit; LIBRARIES] = [const { LogLimit::new() }; LIBRARIES];
     let ours = about.target().starts_with("omma") || about.target() == "audit";
-    ours || *about.level() > Level::WARN || THEIRS[limit_of(about.target())].line().is_some()
+    ours || *about.level() > Level::WARN || THEIRS[limit_of(about.target())].try_acquire().is_some()
 }
 
 /// Index of the library's limit, from its name at the beginning of the target.

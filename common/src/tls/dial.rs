@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use http::Uri;
 use hyper_util::client::legacy::connect::{Connected, Connection};
@@ -13,7 +14,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::TlsConnector;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 
 use super::files::{PeerConfigs, PeerTls, ServerTrust};
 use super::plaintext::Plaintext;
@@ -75,6 +76,21 @@ impl Default for Dialer {
 }
 
 impl Dialer {
+    /// One HTTP/2 connection to the shard node at `address`, made when it is first used. Pings notice a silent node within
+    /// 2 seconds and `ping_timeout`.
+    pub fn node_channel(&self, address: &str, ping_timeout: Duration) -> Result<Channel, InvalidAddress> {
+        let endpoint = self
+            .endpoint(address)?
+            .connect_timeout(Duration::from_secs(1))
+            .http2_keep_alive_interval(Duration::from_secs(2))
+            .keep_alive_timeout(ping_timeout)
+            .keep_alive_while_idle(true)
+            // Bytes in flight. One large transfer cannot fill the connection's window.
+            .initial_stream_window_size(4 << 20)
+            .initial_connection_window_size(16 << 20);
+        Ok(endpoint.connect_with_connector_lazy(self.clone()))
+    }
+
     /// Connects without TLS, where that is allowed.
     pub fn plain(plaintext: Plaintext) -> Self {
         Self(DialMode::Plain(plaintext))

@@ -52,7 +52,7 @@ impl Drop for AuditEvent<'_> {
         if !is_denied && is_read(rpc) {
             tracing::debug!(target: "audit", who, address, rpc, collection, outcome);
         } else if let Some(LogPermit { skipped }) =
-            limit_of_failures(outcome).map_or(Some(LogPermit::default()), LogLimit::line)
+            limit_of_failures(outcome).map_or(Some(LogPermit::default()), LogLimit::try_acquire)
         {
             tracing::info!(target: "audit", who, address, rpc, collection, outcome, skipped);
         }

@@ -1,4 +1,4 @@
-//! `BackupService`: reads snapshots of collections from the shard groups, and writes stored images back.
+//! Backups: reads snapshots of collections from the shard groups, and writes stored images back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,36 +10,19 @@ use omma_common::retry::Backoff;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
-use omma_proto::v1::backup_service_server::BackupService;
 use prost_types::Timestamp;
-use tonic::Request;
 
-use super::{Api, RpcResult, request_id_or_new, validate};
+use super::{request_id_or_new, validate};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::config::Limits;
 use crate::context::Context;
-use crate::router::{CallKind, call_leader};
+use crate::router::call_leader;
 
 /// Most images of one `RestoreImages` call.
 const MAX_IMAGES: usize = 256;
 const MICROS: i64 = 1_000_000;
 /// Tolerated deviation of a stored embedding's length from 1.
 const LENGTH_TOLERANCE: f32 = 1e-3;
-
-#[tonic::async_trait]
-impl BackupService for Api {
-    async fn begin_backup(&self, request: Request<pb::BeginBackupRequest>) -> RpcResult<pb::BeginBackupResponse> {
-        self.unary_in_collection("BeginBackup", request, begin).await
-    }
-
-    async fn read_backup(&self, request: Request<pb::ReadBackupRequest>) -> RpcResult<pb::ReadBackupResponse> {
-        self.unary_in_collection("ReadBackup", request, read).await
-    }
-
-    async fn restore_images(&self, request: Request<pb::RestoreImagesRequest>) -> RpcResult<pb::RestoreImagesResponse> {
-        self.unary_in_collection("RestoreImages", request, restore).await
-    }
-}
 
 /// Names a snapshot on a replica, because coordinators keep no state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,12 +82,8 @@ async fn begin_group_backup(
     collection: &Collection,
     group: GroupId,
 ) -> Result<pb::GroupBackup, ApiError> {
-    let deadline = context.deadline;
-    let begun = call_leader(context.cluster(), group, CallKind::Read, deadline, |client, map| {
-        let request = node::BeginGroupBackupRequest { target: Some(collection.target(group, map)) };
-        async move { client.begin_group_backup(deadline, request).await }
-    })
-    .await?;
+    let request = node::BeginGroupBackupRequest { target: Some(collection.target(group)) };
+    let begun = call_leader(context.cluster(), group, context.deadline, request).await?;
     let node::BeginGroupBackupResponse { node_id, backup_id, applied_index, image_count } = begun;
     let backup_token = SnapshotToken { node: node_id, group, backup_id }.write();
     Ok(pb::GroupBackup { group_id: group, applied_index, image_count, backup_token })
@@ -125,9 +104,9 @@ pub(super) async fn read(
         ApiError::new(Reason::BackupExpired, "the node with this snapshot is gone: begin the backup of the group again")
     };
     let client = context.cluster().nodes.get(map.address(node).ok_or_else(gone)?)?;
-    let target = Some(collection.target(group, &map));
+    let target = Some(collection.target(group));
     let request = node::ReadGroupBackupRequest { target, backup_id, after_key };
-    let page = client.read_group_backup(context.deadline, request).await.map_err(|failed| failed.error)?;
+    let page = client.call(context.deadline, map.stamp(&request)).await.map_err(|failed| failed.error)?;
     let last = page.records.last().map(|r| r.key.to_string());
     let next_page_token = if page.done { String::new() } else { last.unwrap_or_default() };
     let images = page.records.into_iter().filter_map(|r| r.record).map(image).collect();
@@ -165,12 +144,8 @@ pub(super) async fn restore(
             by_group.entry(map.group_of(&record.id)).or_default().push(record.clone());
         }
         let writes = by_group.into_iter().map(|(group, records)| {
-            call_leader(cluster, group, CallKind::Write, deadline, move |client, map| {
-                let target = Some(collection.target(group, map));
-                let (records, request_id) = (records.clone(), request_id.clone());
-                let request = node::ImportRecordsRequest { target, records, request_id };
-                async move { client.import_records(deadline, request).await }
-            })
+            let (target, request_id) = (Some(collection.target(group)), request_id.clone());
+            call_leader(cluster, group, deadline, node::ImportRecordsRequest { target, records, request_id })
         });
         let written = try_join_all(writes).await;
         let moved = written.as_ref().is_err_and(|error| error.reason == Reason::SlotsMoved);

@@ -1,4 +1,4 @@
-//! `CollectionService`: creates, shows, changes and deletes collections. Changes are proposed to the metadata leader; a
+//! Creates, shows, changes and deletes collections. Changes are proposed to the metadata leader; a
 //! deletion also goes to every shard group. For aliases see [`super::aliases`].
 
 use std::collections::BTreeSet;
@@ -13,62 +13,13 @@ use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::MetadataRefusal;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
-use omma_proto::v1::collection_service_server::CollectionService;
-use tonic::Request;
 
 use super::propose::{other_refusal, propose, refresh_map};
-use super::{Api, RpcResult, aliases, pages, request_id_or_new, status, validate};
+use super::{pages, request_id_or_new, status, validate};
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
-use crate::router::{CallKind, call_leader};
-
-#[tonic::async_trait]
-impl CollectionService for Api {
-    async fn create_collection(
-        &self,
-        request: Request<pb::CreateCollectionRequest>,
-    ) -> RpcResult<pb::CreateCollectionResponse> {
-        self.unary("CreateCollection", request, create).await
-    }
-
-    async fn get_collection(&self, request: Request<pb::GetCollectionRequest>) -> RpcResult<pb::GetCollectionResponse> {
-        self.unary("GetCollection", request, get).await
-    }
-
-    async fn list_collections(
-        &self,
-        request: Request<pb::ListCollectionsRequest>,
-    ) -> RpcResult<pb::ListCollectionsResponse> {
-        self.unary("ListCollections", request, list).await
-    }
-
-    async fn delete_collection(
-        &self,
-        request: Request<pb::DeleteCollectionRequest>,
-    ) -> RpcResult<pb::DeleteCollectionResponse> {
-        self.unary("DeleteCollection", request, delete).await
-    }
-
-    async fn update_collection(
-        &self,
-        request: Request<pb::UpdateCollectionRequest>,
-    ) -> RpcResult<pb::UpdateCollectionResponse> {
-        self.unary("UpdateCollection", request, update).await
-    }
-
-    async fn set_alias(&self, request: Request<pb::SetAliasRequest>) -> RpcResult<pb::SetAliasResponse> {
-        self.unary("SetAlias", request, aliases::set).await
-    }
-
-    async fn list_aliases(&self, request: Request<pb::ListAliasesRequest>) -> RpcResult<pb::ListAliasesResponse> {
-        self.unary("ListAliases", request, aliases::list).await
-    }
-
-    async fn delete_alias(&self, request: Request<pb::DeleteAliasRequest>) -> RpcResult<pb::DeleteAliasResponse> {
-        self.unary("DeleteAlias", request, aliases::delete).await
-    }
-}
+use crate::router::call_leader;
 
 /// The error for a client who named `collection`.
 pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
@@ -83,7 +34,7 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
             let problem = "is an alias; this call needs the collection's own name, which ListAliases shows";
             return ApiError::field("name", problem).with("collection", collection);
         }
-        MetadataRefusal::OlderRules => {
+        MetadataRefusal::FeatureLevelTooLow => {
             let text =
                 "some shard nodes run a version without this: it works within seconds after the last one is upgraded";
             (Reason::UpgradePending, text.to_owned())
@@ -262,17 +213,13 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
     loop {
         let map = cluster.fresh_map(deadline).await?;
         let new: Vec<GroupId> = map.groups.keys().copied().filter(|group| !told.contains(group)).collect();
-        try_join_all(new.iter().map(|&group| {
-            call_leader(cluster, group, CallKind::Write, deadline, move |node, map| {
-                let request = node::DropCollectionRequest { target: Some(collection.target(group, map)) };
-                async move {
-                    match node.drop_collection(deadline, request).await {
-                        // Dropped by an earlier call.
-                        Err(e) if e.error.reason == Reason::CollectionNotFound => Ok(node::DropCollectionResponse {}),
-                        answer => answer,
-                    }
-                }
-            })
+        try_join_all(new.iter().map(|&group| async move {
+            let request = node::DropCollectionRequest { target: Some(collection.target(group)) };
+            match call_leader(cluster, group, deadline, request).await {
+                // Dropped by an earlier call.
+                Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),
+                answer => answer.map(drop),
+            }
         }))
         .await?;
         told.extend(new);

@@ -17,7 +17,7 @@ use super::{filter, request_id_or_new, validate};
 use crate::access::may_have_taken_effect;
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::router::{CallKind, call_leader, outcome_unknown, slots_moved};
+use crate::router::{GroupReader, call_leader, outcome_unknown, slots_moved};
 use crate::scatter::freshness::Freshness;
 
 pub(super) async fn delete_images(
@@ -41,14 +41,9 @@ pub(super) async fn delete_images(
             by_group.entry(map.group_of(&id)).or_default().push(id);
         }
         let calls = by_group.iter().map(|(&group, ids)| {
-            call_leader(cluster, group, CallKind::Write, deadline, move |node, map| {
-                let request = node::DeleteImagesRequest {
-                    target: Some(collection.target(group, map)),
-                    ids: ids.clone(),
-                    request_id: request_id.clone(),
-                };
-                async move { node.delete_images(deadline, request).await }
-            })
+            let target = Some(collection.target(group));
+            let request = node::DeleteImagesRequest { target, ids: ids.clone(), request_id: request_id.clone() };
+            call_leader(cluster, group, deadline, request)
         });
         let answers = join_all(calls).await;
         session.require(METADATA_GROUP, map.epoch);
@@ -88,7 +83,8 @@ pub(super) async fn delete_matching_images(
     let (deleted_count, session) = delete_matching(&context.with_deadline(deadline), &collection, wanted).await?;
     let session_token = Some(session.to_token());
     let freshness = Freshness { consistency: pb::Consistency::Linearizable, session };
-    let remaining_count = count(&context, &collection, &freshness, Some(wanted), &[], 0).await?.image_count;
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let remaining_count = count(reader, Some(wanted), &[], 0).await?.image_count;
     Ok(pb::DeleteMatchingImagesResponse { deleted_count, remaining_count, session_token })
 }
 
@@ -96,7 +92,9 @@ pub(super) async fn delete_matching_images(
 async fn check_negated(context: &Context, collection: &Collection, wanted: &pb::Filter) -> Result<(), ApiError> {
     let freshness = Freshness { consistency: pb::Consistency::Linearizable, session: Session::default() };
     let count = async |wanted: &pb::Filter| {
-        Ok::<_, ApiError>(count(context, collection, &freshness, Some(wanted), &[], 0).await?.image_count)
+        Ok::<_, ApiError>(
+            count(GroupReader { context, collection, freshness: &freshness }, Some(wanted), &[], 0).await?.image_count,
+        )
     };
     for attribute in filter::negated_attributes(wanted) {
         if count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
@@ -121,13 +119,9 @@ async fn delete_matching(
     let map = cluster.map().await?;
     let groups = map.groups.iter().filter(|(_, shard_group)| !shard_group.slots.is_empty());
     let calls = groups.map(|(&group, _)| async move {
-        let answer = call_leader(cluster, group, CallKind::Write, deadline, |node, map| {
-            let target = Some(collection.target(group, map));
-            let client = context.client.0;
-            let request = node::DeleteMatchingRequest { target, filter: Some(filter.clone()), client };
-            async move { node.delete_matching(deadline, request).await }
-        });
-        (group, answer.await)
+        let (target, client) = (Some(collection.target(group)), context.client.0);
+        let request = node::DeleteMatchingRequest { target, filter: Some(filter.clone()), client };
+        (group, call_leader(cluster, group, deadline, request).await)
     });
     let (mut deleted, mut session, mut failed) = (0, Session::default(), None::<ApiError>);
     for (group, answer) in join_all(calls).await {

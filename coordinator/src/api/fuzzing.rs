@@ -9,7 +9,7 @@ use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
-use super::{aliases, backup, cluster, collections, delete, get, images, ingest, list, nodes, search};
+use super::{aliases, backup, cluster, collections, delete, get, ingest, list, nodes, put, search};
 use crate::access::{Access, Admitted, Caller, ClientId, RequestMemory};
 use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::{AccessArgs, Limits};
@@ -29,7 +29,7 @@ macro_rules! kinds {
 kinds! {
     SearchRequest => |context, m| search::search_one(context, collection(), Arc::new(m)),
     BatchSearchRequest => |context, m| search::search_many(context, collection(), Arc::new(m)),
-    PutImagesRequest => |context, m| images::put_images(context, collection(), Arc::new(m)),
+    PutImagesRequest => |context, m| put::put_images(context, collection(), Arc::new(m)),
     IngestImagesRequest => |context, m| async move {
         ingest::image::put_into(&context, &collection(), m.image.unwrap_or_default(), &m.request_id).await
     },

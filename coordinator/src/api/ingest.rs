@@ -337,7 +337,7 @@ impl Drop for Ingest {
         static ENDED: LogLimit = LogLimit::new();
         let millis = self.begun.elapsed().as_secs_f64() * 1e3;
         let (answered, unanswered) = (self.answered, self.writes.len());
-        if let Some(LogPermit { skipped }) = ENDED.line() {
+        if let Some(LogPermit { skipped }) = ENDED.try_acquire() {
             self.span.in_scope(|| tracing::info!(millis, answered, unanswered, skipped, "ingest stream ended"));
         }
         // The client is gone, but running writes may still take effect.

@@ -15,7 +15,6 @@ use super::{filter, pages, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
-use crate::scatter::freshness::Freshness;
 
 /// A page ends once its images have this many bytes.
 const PAGE_BYTES: usize = 8 << 20;
@@ -50,24 +49,18 @@ pub(super) async fn list_images(
                        alias was switched meanwhile, begin again";
         ApiError::field("page_token", problem)
     })?;
-    let (count, deadline) = (pages::size(request.page_size)?, context.deadline);
-    let found = GroupReader::new(&context, &freshness).all(false, |node, map, group| {
-        let request = node::ListGroupRequest {
-            target: Some(collection.target(group.group_id, map)),
-            filter: request.filter.clone(),
-            id_prefix: request.id_prefix.clone(),
-            order: request.order.clone(),
-            count: count as u32,
-            after: after.clone(),
-            include_embedding: request.include_embedding,
-            include_thumbnail: request.include_thumbnail,
-            consistency: freshness.consistency as i32,
-            min_applied_index: freshness.min_applied_index(group.group_id),
-            slots: group.slots.clone(),
-            client: context.client.0,
-        };
-        async move { node.list_group(deadline, request).await }
-    });
+    let count = pages::size(request.page_size)?;
+    let request = node::ListGroupRequest {
+        filter: request.filter.clone(),
+        id_prefix: request.id_prefix.clone(),
+        order: request.order.clone(),
+        count: count as u32,
+        after,
+        include_embedding: request.include_embedding,
+        include_thumbnail: request.include_thumbnail,
+        ..Default::default()
+    };
+    let found = GroupReader { context: &context, collection: &collection, freshness: &freshness }.all(&request, false);
     let found = found.await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
     let (images, next) = merge_pages(found, count);
     let next_page_token = next.map(|next| pages::write_token(&[&list, &next[..]].concat())).unwrap_or_default();
@@ -123,30 +116,20 @@ pub(super) async fn count_images(
             return Err(ApiError::field("max_values", problem).with_limit("counted values", MAX_VALUES));
         }
     };
-    count(&context, &collection, &freshness, request.filter.as_ref(), &request.attributes, most).await
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    count(reader, request.filter.as_ref(), &request.attributes, most).await
 }
 
 /// Counts the images that satisfy a filter, and how many of them have each value of some attributes.
 pub(super) async fn count(
-    context: &Context,
-    collection: &Collection,
-    freshness: &Freshness,
+    reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
     attributes: &[String],
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let counts = GroupReader::new(context, freshness).all(false, |node, map, group| {
-        let request = node::CountGroupRequest {
-            target: Some(collection.target(group.group_id, map)),
-            filter: filter.cloned(),
-            attributes: attributes.to_vec(),
-            consistency: freshness.consistency as i32,
-            min_applied_index: freshness.min_applied_index(group.group_id),
-            slots: group.slots.clone(),
-            client: context.client.0,
-        };
-        async move { node.count_group(context.deadline, request).await }
-    });
+    let request =
+        node::CountGroupRequest { filter: filter.cloned(), attributes: attributes.to_vec(), ..Default::default() };
+    let counts = reader.all(&request, false);
     let counts = counts.await?.into_iter().map(|(_, counts)| counts).collect::<Result<Vec<_>, _>>()?;
     let of = |(i, name): (usize, &String)| {
         let parts = counts.iter().filter_map(|count| count.attributes.get(i));

@@ -2,7 +2,6 @@
 
 mod aliases;
 mod backup;
-mod call;
 mod cluster;
 mod collections;
 mod delete;
@@ -10,14 +9,15 @@ mod filter;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod get;
-mod images;
 mod ingest;
 mod list;
 mod moves;
 mod nodes;
 mod pages;
 mod propose;
+mod put;
 mod search;
+mod service;
 mod status;
 mod target;
 pub(crate) mod transport_errors;

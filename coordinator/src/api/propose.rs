@@ -9,20 +9,15 @@ use omma_proto::internal::v1::{MetadataCommand, MetadataRefusal};
 use omma_proto::v1 as pb;
 
 use crate::context::Context;
-use crate::router::{CallKind, call_leader};
+use crate::router::call_leader;
 
 /// Replicates a command in the metadata group. Returns the collection that it changed, if any, or why it had no effect.
 pub(super) async fn propose(
     context: &Context,
     command: Command,
 ) -> Result<Result<pb::Collection, MetadataRefusal>, ApiError> {
-    let deadline = context.deadline;
-    let command = MetadataCommand { command: Some(command) };
-    let answer = call_leader(context.cluster(), METADATA_GROUP, CallKind::Write, deadline, |node, _| {
-        let request = node::ProposeMetadataRequest { command: Some(command.clone()) };
-        async move { node.propose_metadata(deadline, request).await }
-    })
-    .await?;
+    let request = node::ProposeMetadataRequest { command: Some(MetadataCommand { command: Some(command) }) };
+    let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
     match answer.outcome.and_then(|o| o.outcome) {
         Some(Outcome::Done(collection)) => Ok(Ok(collection)),
         Some(Outcome::Refusal(refusal)) => Ok(Err(MetadataRefusal::try_from(refusal).unwrap_or_default())),

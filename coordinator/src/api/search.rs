@@ -1,4 +1,4 @@
-//! `SearchService`: finds the embedding of each query, then searches all groups: each gets one call with all queries.
+//! Searches: finds the embedding of each query, then searches all groups: each gets one call with all queries.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -7,12 +7,10 @@ use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
-use omma_proto::v1::search_service_server::SearchService;
 use prost::Message;
-use tonic::Request;
 
 use super::target::TargetResolver;
-use super::{Api, RpcResult, filter, validate};
+use super::{filter, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
@@ -23,17 +21,6 @@ use crate::scatter::preference::with_preferred;
 
 /// Most queries of one batch that are encoded or fetched at once.
 const PREPARED_AT_ONCE: usize = 16;
-
-#[tonic::async_trait]
-impl SearchService for Api {
-    async fn search(&self, request: Request<pb::SearchRequest>) -> RpcResult<pb::SearchResponse> {
-        self.unary_in_collection("Search", request, search_one).await
-    }
-
-    async fn batch_search(&self, request: Request<pb::BatchSearchRequest>) -> RpcResult<pb::BatchSearchResponse> {
-        self.unary_in_collection("BatchSearch", request, search_many).await
-    }
-}
 
 pub(super) async fn search_one(
     context: Context,
@@ -89,75 +76,57 @@ async fn search(
     queries: Vec<(String, pb::Query)>,
     options: &RequestOptions,
 ) -> Result<Vec<Result<pb::SearchResponse, ApiError>>, ApiError> {
-    let jobs: Vec<_> =
-        queries.into_iter().map(|(path, query)| prepare(context, collection, path, query, options)).collect();
+    let reader = GroupReader { context, collection, freshness: &options.freshness };
+    let jobs: Vec<_> = queries.into_iter().map(|(path, query)| prepare(reader, path, query)).collect();
     let prepared: Vec<_> = futures::stream::iter(jobs).buffered(PREPARED_AT_ONCE).collect().await;
     let mut errors = prepared.iter().filter_map(|prepared| prepared.as_ref().err());
     if let Some(error) = errors.find(|error| error.reason == Reason::CollectionNotFound) {
         return Err(error.clone());
     }
     let ready: Vec<_> = prepared.iter().flatten().cloned().collect();
-    let found = if ready.is_empty() { Vec::new() } else { search_groups(context, collection, &ready, options).await? };
+    let found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
     let mut found = found.into_iter();
     Ok(prepared.into_iter().map(|prepared| prepared.map(|_| found.next().unwrap_or_default())).collect())
 }
 
 /// Checks a query and finds its embedding.
-async fn prepare(
-    context: &Context,
-    collection: &Collection,
-    path: String,
-    query: pb::Query,
-    options: &RequestOptions,
-) -> Result<EncodedQuery, ApiError> {
-    let limits = &context.coordinator.limits;
+async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Result<EncodedQuery, ApiError> {
+    let limits = &reader.context.coordinator.limits;
     filter::check(&format!("{path}.filter"), query.filter.as_ref())?;
     let k = validate::k(&format!("{path}.k"), query.k, limits)?;
     let min_score = validate::min_score(&format!("{path}.min_score"), query.min_score)?;
     let accuracy = validate::accuracy(&format!("{path}.accuracy"), query.accuracy)?;
     let by = validate::group_by(&format!("{path}.group_by"), query.group_by, limits)?;
     let parts = validate::target_parts(&path, query.target, limits)?;
-    let sources = TargetResolver { context, collection, freshness: &options.freshness };
-    let encoded = sources.resolve(&path, parts).await?;
+    let encoded = TargetResolver(reader).resolve(&path, parts).await?;
     Ok(EncodedQuery { k, min_score, accuracy, by, filter: query.filter, ..encoded })
 }
 
 async fn search_groups(
-    context: &Context,
-    collection: &Collection,
+    reader: GroupReader<'_>,
     queries: &[EncodedQuery],
     options: &RequestOptions,
 ) -> Result<Vec<pb::SearchResponse>, ApiError> {
-    let deadline = context.deadline.within(time_for_groups(context.deadline.left(), options.allow_partial));
-    let (context, freshness) = (&context.with_deadline(deadline), &options.freshness);
-    let (begun, sent) = (Instant::now(), with_preferred(queries));
-    let count = sent.len();
-    let answers = GroupReader::new(context, freshness).all(options.allow_partial, |node, map, group| {
-        let id = group.group_id;
-        let request = node::SearchGroupRequest {
-            target: Some(collection.target(id, map)),
-            queries: sent.iter().map(|q| q.embedding.clone()).collect(),
-            k: sent.iter().map(EncodedQuery::group_k).collect(),
-            consistency: freshness.consistency as i32,
-            min_applied_index: freshness.min_applied_index(id),
-            include_attributes: options.include_attributes,
-            filters: values_or_empty(&sent, |query| query.filter.clone()),
-            slots: group.slots.clone(),
-            client: context.client.0,
-            group_by: values_or_empty(&sent, EncodedQuery::group_by),
-            accuracy: sent.iter().map(|query| query.accuracy.unwrap_or(1.0)).collect(),
-        };
-        async move {
-            node.search_group(deadline, request).await.and_then(|answer| match answer.hits.len() {
-                hits if hits == count => Ok(answer),
-                hits => {
-                    let text = format!("shard group {id} gave {hits} answers to {count} queries");
-                    Err(ApiError::new(Reason::Internal, text).into())
-                }
-            })
+    let (begun, sent, deadline) = (Instant::now(), with_preferred(queries), reader.context.deadline);
+    let context =
+        &reader.context.with_deadline(deadline.within(time_for_groups(deadline.left(), options.allow_partial)));
+    let request = node::SearchGroupRequest {
+        queries: sent.iter().map(|q| q.embedding.clone()).collect(),
+        k: sent.iter().map(EncodedQuery::group_k).collect(),
+        include_attributes: options.include_attributes,
+        filters: values_or_empty(&sent, |query| query.filter.clone()),
+        group_by: values_or_empty(&sent, EncodedQuery::group_by),
+        accuracy: sent.iter().map(|query| query.accuracy.unwrap_or(1.0)).collect(),
+        ..Default::default()
+    };
+    let mut answers = GroupReader { context, ..reader }.all(&request, options.allow_partial).await?;
+    for (group, answer) in &mut answers {
+        if let Some(count) = answer.as_ref().ok().map(|answer| answer.hits.len()).filter(|count| *count != sent.len()) {
+            let text = format!("shard group {group} gave {count} answers to {} queries", sent.len());
+            *answer = Err(ApiError::new(Reason::Internal, text));
         }
-    });
-    merge_answers(queries, options, answers.await?, begun.elapsed())
+    }
+    merge_answers(queries, options, answers, begun.elapsed())
 }
 
 /// One value per query; empty if no query has one.
@@ -177,8 +146,8 @@ mod tests {
     /// when it starts.
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
-        let api = Api(super::super::fuzzing::coordinator());
-        let search = api.unary_in_collection("Search", Request::new(pb::SearchRequest::default()), search_one);
+        let api = crate::api::Api(super::super::fuzzing::coordinator());
+        let search = api.unary_in_collection("Search", tonic::Request::new(pb::SearchRequest::default()), search_one);
         assert!(size_of_val(&search) < 4 << 10, "{} bytes", size_of_val(&search));
     }
 }

@@ -24,7 +24,7 @@ pub(crate) async fn ask_nodes(cluster: &ClusterCache, map: &ClusterMap) -> NodeA
     let deadline = Deadline::after(NODE_TIMEOUT);
     let asked = map.nodes.iter().map(|(&id, node)| async move {
         let client = cluster.nodes.get(&node.address).ok()?;
-        Some((id, client.get_node_status(deadline, GetNodeStatusRequest {}).await.ok()?))
+        Some((id, client.call(deadline, GetNodeStatusRequest {}).await.ok()?))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }

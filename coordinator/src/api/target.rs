@@ -1,9 +1,7 @@
 //! Turns the target of a query into one embedding. Any node can encode pictures and texts.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryFutureExt};
@@ -17,23 +15,17 @@ use omma_proto::v1::weighted_target::Target;
 
 use super::get::stored_embedding;
 use super::validate::{self, QueryTerm};
-use crate::cluster_map::Collection;
-use crate::context::Context;
-use crate::error::{CallError, RetryAction};
+use crate::error::RetryAction;
 use crate::metrics::ENCODE_SECONDS;
-use crate::node_client::NodeClient;
-use crate::scatter::freshness::Freshness;
+use crate::node_client::NodeRequest;
+use crate::router::GroupReader;
 use crate::scatter::merge::EncodedQuery;
 
 /// After this time without an answer, another node is asked as well: the first may be frozen.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Finds the embeddings of a query's parts.
-pub(super) struct TargetResolver<'a> {
-    pub(super) context: &'a Context,
-    pub(super) collection: &'a Collection,
-    pub(super) freshness: &'a Freshness,
-}
+pub(super) struct TargetResolver<'a>(pub(super) GroupReader<'a>);
 
 impl TargetResolver<'_> {
     /// Finds the embedding of each part and adds them up by weight.
@@ -51,7 +43,7 @@ impl TargetResolver<'_> {
         let (mut whole, mut preferred) = (EncodedQuery::default(), Vec::new());
         let longest = encoded.iter().map(|part| part.timings).max_by_key(|t| t.encode.map(|t| (t.seconds, t.nanos)));
         whole.timings = longest.unwrap_or_default();
-        let mut sum = vec![0.0; self.collection.dimension()];
+        let mut sum = vec![0.0; self.0.collection.dimension()];
         for (part, weight) in encoded.into_iter().zip(weights) {
             let values =
                 vector::from_bytes(&part.embedding).map_err(|e| ApiError::new(Reason::Internal, e.to_string()))?;
@@ -65,7 +57,7 @@ impl TargetResolver<'_> {
             return self.resolve_colours_only(whole);
         }
         let cancelled = |_| ApiError::field(format!("{path}.mixture"), "has parts that cancel each other out");
-        vector::normalise(&mut sum, self.collection.dimension()).map_err(cancelled)?;
+        vector::normalise(&mut sum, self.0.collection.dimension()).map_err(cancelled)?;
         Ok(EncodedQuery { embedding: vector::to_bytes(&sum), ..whole })
     }
 
@@ -77,42 +69,48 @@ impl TargetResolver<'_> {
             let text = format!("the model does not know {}", words.join(", "));
             return Err(ApiError::new(Reason::InvalidArgument, text));
         }
-        let dimension = self.collection.dimension();
+        let dimension = self.0.collection.dimension();
         let value = 1.0 / (dimension as f32).sqrt();
         Ok(EncodedQuery { embedding: vector::to_bytes(&vec![value; dimension]), ..encoded })
     }
 
     async fn part(&self, QueryTerm { field, target, .. }: QueryTerm) -> Result<EncodedQuery, ApiError> {
-        let Self { context, collection, freshness } = *self;
+        let GroupReader { context, collection, .. } = self.0;
+        let vector_space_id = || collection.space_id().to_owned();
         match target {
             Target::Embedding(mut embedding) => {
                 validate::embedding(&field, &mut embedding.values, collection)?;
                 Ok(EncodedQuery { embedding: vector::to_bytes(&embedding.values), ..Default::default() })
             }
             Target::ImageId(id) => {
-                let values = stored_embedding(context, collection, &id, freshness).await?;
+                let values = stored_embedding(self.0, &id).await?;
                 Ok(EncodedQuery { embedding: vector::to_bytes(&values), without: vec![id], ..Default::default() })
             }
-            Target::Text(text) => self.encode(&field, "text", |node| self.text(node, text.clone())).await,
+            Target::Text(text) => {
+                self.encode(&field, "text", node::EncodeTextRequest { text, vector_space_id: vector_space_id() }).await
+            }
             Target::Picture(picture) => {
                 let begun = Instant::now();
-                let encoded = self.encode(&field, "picture", |node| self.picture(node, picture.clone())).await?;
+                let request = node::EncodePictureRequest {
+                    picture,
+                    vector_space_id: vector_space_id(),
+                    client: context.client.0,
+                };
+                let encoded = self.encode(&field, "picture", request).await?;
                 ENCODE_SECONDS.observe_duration(begun.elapsed());
                 Ok(encoded)
             }
         }
     }
 
-    /// Encodes with `call(node)` at the least busy node, and at another one if that fails or is silent.
-    async fn encode<Fut: Future<Output = Result<EncodedQuery, CallError>>>(
-        &self,
-        field: &str,
-        what: &str,
-        call: impl Fn(Arc<NodeClient>) -> Fut,
-    ) -> Result<EncodedQuery, ApiError> {
-        let (cluster, dimension) = (self.context.cluster(), self.collection.dimension());
+    /// Sends `request` to the least busy node, and to another one if that fails or is silent.
+    async fn encode<R>(&self, field: &str, what: &str, request: R) -> Result<EncodedQuery, ApiError>
+    where
+        R: NodeRequest<Response: Into<EncodedQuery>>,
+    {
+        let (cluster, dimension) = (self.0.context.cluster(), self.0.collection.dimension());
         let map = cluster.map().await?;
-        validate::encodable(field, self.collection, map.encoder_space.as_ref())?;
+        validate::encodable(field, self.0.collection, map.encoder_space.as_ref())?;
         let begun = Instant::now();
         let nodes = cluster.by_preference(&map, METADATA_GROUP);
         let text = format!("no shard node is known that could encode the {what}");
@@ -124,7 +122,10 @@ impl TargetResolver<'_> {
         let encoded = loop {
             let unreached = tries.is_empty() && last.reason == Reason::NodeUnreachable;
             match untried.next().or_else(|| if unreached { again.next() } else { None }) {
-                Some(node) => tries.push(call(node.clone()).map_ok(move |encoded| (node, encoded))),
+                Some(node) => {
+                    let call = node.call(self.0.context.deadline, request.clone());
+                    tries.push(call.map_ok(move |encoded| -> (_, EncodedQuery) { (node, encoded.into()) }));
+                }
                 None if tries.is_empty() => break Err(last),
                 None => {}
             }
@@ -156,11 +157,10 @@ impl TargetResolver<'_> {
         encoded.timings.encode = begun.elapsed().try_into().ok();
         Ok(encoded)
     }
+}
 
-    async fn picture(&self, client: Arc<NodeClient>, picture: Bytes) -> Result<EncodedQuery, CallError> {
-        let (vector_space_id, client_id) = (self.collection.space_id().to_owned(), self.context.client.0);
-        let request = node::EncodePictureRequest { picture, vector_space_id, client: client_id };
-        let encoded = client.encode_picture(self.context.deadline, request).await?;
+impl From<node::EncodePictureResponse> for EncodedQuery {
+    fn from(encoded: node::EncodePictureResponse) -> Self {
         let micros = |micros| Duration::from_micros(micros).try_into().ok();
         let timings = pb::SearchTimings {
             decode: micros(encoded.decode_micros),
@@ -168,14 +168,13 @@ impl TargetResolver<'_> {
             inference: micros(encoded.inference_micros),
             ..Default::default()
         };
-        Ok(EncodedQuery { embedding: encoded.embedding, timings, ..Default::default() })
+        Self { embedding: encoded.embedding, timings, ..Default::default() }
     }
+}
 
-    async fn text(&self, client: Arc<NodeClient>, text: String) -> Result<EncodedQuery, CallError> {
-        let request = node::EncodeTextRequest { text, vector_space_id: self.collection.space_id().to_owned() };
-        let encoded = client.encode_text(self.context.deadline, request).await?;
-        let node::EncodeTextResponse { embedding, unknown_words, preferred } = encoded;
-        Ok(EncodedQuery { embedding, unknown_words, preferred, ..Default::default() })
+impl From<node::EncodeTextResponse> for EncodedQuery {
+    fn from(node::EncodeTextResponse { embedding, unknown_words, preferred }: node::EncodeTextResponse) -> Self {
+        Self { embedding, unknown_words, preferred, ..Default::default() }
     }
 }
 

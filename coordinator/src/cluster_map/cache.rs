@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use super::leaders::Leaders;
 use super::map::{ClusterMap, Collection};
 use crate::node_client::{NodeClient, Nodes};
-use crate::router::{CallKind, call_leader};
+use crate::router::call_leader;
 
 /// Longest wait for one node's metadata in a poll.
 const POLL_DEADLINE: Duration = Duration::from_millis(800);
@@ -104,10 +104,7 @@ impl ClusterCache {
     /// The map, at least as new as when the call began: it is read from the metadata leader.
     pub(crate) async fn fresh_map(&self, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
         let run = async {
-            let answer = call_leader(self, METADATA_GROUP, CallKind::Read, deadline, |node, _| {
-                let request = self.metadata_request(true);
-                async move { node.get_metadata(deadline, request).await }
-            });
+            let answer = call_leader(self, METADATA_GROUP, deadline, self.metadata_request(true));
             self.apply_metadata(answer.await?);
             Ok::<_, ApiError>(())
         };
@@ -185,8 +182,7 @@ impl ClusterCache {
     async fn poll_nodes(&self, addresses: BTreeSet<&str>) -> bool {
         let deadline = Deadline::after(POLL_DEADLINE);
         let clients = addresses.into_iter().filter_map(|address| self.nodes.get(address).ok());
-        let ask =
-            |client: Arc<NodeClient>| async move { client.get_metadata(deadline, self.metadata_request(false)).await };
+        let ask = |client: Arc<NodeClient>| async move { client.call(deadline, self.metadata_request(false)).await };
         let mut answers: FuturesUnordered<_> = clients.map(ask).collect();
         let (mut until, mut any) = (deadline, false);
         while let Ok(Some(answer)) = tokio::time::timeout_at(until.instant(), answers.next()).await {

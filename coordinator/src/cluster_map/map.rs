@@ -9,6 +9,8 @@ use omma_common::slot::{SLOTS, slot_of};
 use omma_proto::internal::v1::{Group, Metadata, Node, SlotMove, SlotRange, Target};
 use omma_proto::v1::{NodeState, VectorSpace};
 
+use crate::node_client::NodeRequest;
+
 /// What requests need to know of a collection.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Collection {
@@ -29,20 +31,19 @@ impl Collection {
         self.entry.vector_space.as_ref().map_or("", |s| s.id.as_str())
     }
 
-    /// The target of a request to `group`, according to `map`.
-    pub(crate) fn target(&self, group: GroupId, map: &ClusterMap) -> Target {
+    /// The target of a request to `group`. Each attempt adds what its map says: [`ClusterMap::stamp`].
+    pub(crate) fn target(&self, group: GroupId) -> Target {
         Target {
-            slots_index: map.groups.get(&group).map_or(0, |g| g.slots_index),
             group_id: group,
             collection_uid: self.entry.uid,
             dimension: self.dimension() as u32,
             vector_space_id: self.space_id().to_owned(),
-            epoch: map.epoch,
             quantization: self.entry.quantization,
             cluster_id: self.cluster_id.clone(),
             without_thumbnails: self.entry.without_thumbnails,
             expiry_attribute: self.entry.expiry_attribute.clone(),
             now: (!self.entry.expiry_attribute.is_empty()).then(|| SystemTime::now().into()),
+            ..Target::default()
         }
     }
 }
@@ -70,6 +71,16 @@ pub(crate) struct ClusterMap {
 }
 
 impl ClusterMap {
+    /// A copy of `request` whose target says which map it was sent by.
+    pub(crate) fn stamp<R: NodeRequest>(&self, request: &R) -> R {
+        let mut request = request.clone();
+        if let Some(target) = request.target() {
+            target.epoch = self.epoch;
+            target.slots_index = self.groups.get(&target.group_id).map_or(0, |group| group.slots_index);
+        }
+        request
+    }
+
     /// Builds and checks the map: every slot must have one owner, every replica an address. The error says what is
     /// wrong.
     pub(crate) fn from_metadata(metadata: Metadata) -> Result<Self, String> {

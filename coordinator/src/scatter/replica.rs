@@ -2,7 +2,6 @@
 //! the next one at once if a call fails.
 
 use std::pin::pin;
-use std::sync::Arc;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
@@ -10,36 +9,36 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::retry::Backoff;
+use omma_proto::internal::v1::GetImagesRequest;
 use tokio::time::Instant;
 
 use super::hedge::HedgeDelay;
 use super::retry_budget::RetryBudget;
-use crate::cluster_map::{ClusterCache, ClusterMap};
+use crate::context::Coordinator;
 use crate::error::{CallError, RetryAction, group_removed};
 use crate::metrics::HEDGES;
-use crate::node_client::NodeClient;
+use crate::node_client::NodeRequest;
 
-/// Calls a replica of `group` with `call(node, map)`. If none can answer, tries all again while `budget` lasts. `call`
-/// must be a read, because it may run more than once.
-pub(crate) async fn call_replica<T, F, Fut>(
-    cluster: &ClusterCache,
+/// Sends `request` to a replica of `group`. If none can answer, tries all again while `budget` lasts. `request` must be a
+/// read, because it may be sent more than once.
+pub(crate) async fn call_replica<R: NodeRequest>(
+    coordinator: &Coordinator,
     group: GroupId,
     mut budget: RetryBudget,
-    hedge: &HedgeDelay,
-    call: F,
-) -> Result<T, ApiError>
-where
-    F: Fn(Arc<NodeClient>, &ClusterMap) -> Fut,
-    Fut: Future<Output = Result<T, CallError>>,
-{
+    request: R,
+) -> Result<R::Response, ApiError> {
+    let (cluster, deadline) = (&coordinator.cluster, budget.deadline);
+    let is_lookup = R::RPC == GetImagesRequest::RPC;
+    let hedge = if is_lookup { &coordinator.lookup_hedge } else { &coordinator.search_hedge };
     let mut backoff = Backoff::in_cluster();
     let last = loop {
         let map = cluster.map().await?;
         if map.replicas(group).is_empty() {
             return Err(group_removed(group));
         }
-        let nodes = cluster.by_preference(&map, group);
-        let last = match race(nodes, budget.deadline, hedge, |node| call(node, &map)).await {
+        let (nodes, map, request) = (cluster.by_preference(&map, group), &map, &request);
+        let calls = nodes.iter().map(|node| node.call(deadline, map.stamp(request)));
+        let last = match race(calls, deadline, hedge).await {
             Ok(answer) => return Ok(answer),
             // Every replica reports this, so the map is outdated.
             Err(Some(CallError { next: RetryAction::Stop | RetryAction::Moved, error })) => return Err(error),
@@ -55,24 +54,14 @@ where
     Err(ApiError::new(Reason::GroupUnavailable, text).with("group_id", group))
 }
 
-/// Calls `nodes` in order: the second one too if the first is slow, and the next one whenever a call fails.
-/// `Err(None)`: there were no nodes.
-async fn race<T, N, F, Fut>(
-    nodes: Vec<N>,
+/// Starts the calls in order: the second one too if the first is slow, and the next one whenever a call fails.
+/// `Err(None)`: there were no calls.
+async fn race<T>(
+    mut calls: impl Iterator<Item = impl Future<Output = Result<T, CallError>>>,
     deadline: Deadline,
     hedge: &HedgeDelay,
-    call: F,
-) -> Result<T, Option<CallError>>
-where
-    F: Fn(N) -> Fut,
-    Fut: Future<Output = Result<T, CallError>>,
-{
-    let timed = |node| {
-        let (begun, answer) = (Instant::now(), call(node));
-        async move { (begun, answer.await) }
-    };
-    let mut rest = nodes.into_iter();
-    let mut asked: FuturesUnordered<_> = rest.next().map(&timed).into_iter().collect();
+) -> Result<T, Option<CallError>> {
+    let mut asked: FuturesUnordered<_> = calls.next().map(timed).into_iter().collect();
     let mut delay = pin!(tokio::time::sleep_until(deadline.within(hedge.now()).instant()).fuse());
     let mut last: Option<CallError> = None;
     loop {
@@ -93,17 +82,22 @@ where
                 Some((_, Err(error))) => {
                     // "Slots have moved" says more, because a newer map solves it, even if other nodes are unreachable.
                     last = last.filter(|error| error.next == RetryAction::Moved).or(Some(error));
-                    asked.extend(rest.next().map(&timed));
+                    asked.extend(calls.next().map(timed));
                 }
             },
             () = &mut delay => {
-                if let Some(second) = rest.next() {
+                if let Some(second) = calls.next() {
                     HEDGES.inc();
                     asked.push(timed(second));
                 }
             }
         }
     }
+}
+
+/// When `call` began, and its answer.
+async fn timed<T>(call: impl Future<Output = T>) -> (Instant, T) {
+    (Instant::now(), call.await)
 }
 
 #[cfg(test)]
@@ -124,8 +118,8 @@ mod tests {
         let call = |answer: Result<u32, Reason>| async move { answer.map_err(|r| ApiError::new(r, "x").into()) };
         let (deadline, hedge) = (Deadline::after(Duration::from_secs(10)), HedgeDelay::default());
         let nodes = vec![Err(Reason::DataLoss), Err(Reason::Overloaded), Ok(3)];
-        assert_eq!(race(nodes, deadline, &hedge, call).await.unwrap(), 3);
-        let error = race(vec![Err(Reason::DataLoss)], deadline, &hedge, call).await.unwrap_err().unwrap();
+        assert_eq!(race(nodes.into_iter().map(call), deadline, &hedge).await.unwrap(), 3);
+        let error = race([call(Err(Reason::DataLoss))].into_iter(), deadline, &hedge).await.unwrap_err().unwrap();
         assert_eq!(error.error.reason, Reason::DataLoss);
     }
 
@@ -137,7 +131,7 @@ mod tests {
             tokio::time::sleep(wait).await;
             answer.map_err(failed)
         };
-        let got = race(nodes, Deadline::after(Duration::from_secs(10)), &hedge, call).await;
+        let got = race(nodes.into_iter().map(call), Deadline::after(Duration::from_secs(10)), &hedge).await;
         (got.map_err(|e| e.map(|e| e.next)), begun.elapsed())
     }
 

@@ -43,9 +43,9 @@ pub struct Metadata {
     /// Groups that were emptied and removed. Nodes delete what is left of them on their disks.
     #[prost(uint32, repeated, tag = "15")]
     pub retired_group_ids: ::prost::alloc::vec::Vec<u32>,
-    /// Version of the rules by which commands are applied. Raised only when every node knows the new rules, and never lowered.
+    /// Decides how commands are applied. Raised only when every node knows the new level, and never lowered.
     #[prost(uint32, tag = "16")]
-    pub rules: u32,
+    pub feature_level: u32,
     /// Ordered by name.
     #[prost(message, repeated, tag = "17")]
     pub aliases: ::prost::alloc::vec::Vec<super::super::v1::Alias>,
@@ -251,7 +251,7 @@ pub mod metadata_command {
         #[prost(message, tag = "17")]
         RetireGroup(super::RetireGroup),
         #[prost(message, tag = "18")]
-        RaiseRules(super::RaiseRules),
+        RaiseFeatureLevel(super::RaiseFeatureLevel),
         #[prost(message, tag = "19")]
         SetAlias(super::SetAlias),
         #[prost(message, tag = "20")]
@@ -281,9 +281,9 @@ pub struct FormCluster {
     pub groups: ::prost::alloc::vec::Vec<Group>,
     #[prost(message, optional, tag = "4")]
     pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
-    /// Newest rules that all of these nodes know. 0 from versions that leave them to the first RaiseRules.
+    /// Highest level that all of these nodes know. 0 from versions that leave it to the first RaiseFeatureLevel.
     #[prost(uint32, tag = "5")]
-    pub rules: u32,
+    pub feature_level: u32,
 }
 impl ::prost::Name for FormCluster {
     const NAME: &'static str = "FormCluster";
@@ -327,7 +327,7 @@ pub struct CreateCollection {
     pub without_thumbnails: bool,
     #[prost(string, tag = "7")]
     pub picture_url: ::prost::alloc::string::String,
-    /// Ignored by rules before version 2.
+    /// Ignored below feature level 2.
     #[prost(string, tag = "8")]
     pub expiry_attribute: ::prost::alloc::string::String,
 }
@@ -341,7 +341,7 @@ impl ::prost::Name for CreateCollection {
         "/omma.internal.v1.CreateCollection".into()
     }
 }
-/// Changes the settings that it has. Refused by rules before version 2.
+/// Changes the settings that it has. Refused below feature level 2.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateCollection {
     #[prost(string, tag = "1")]
@@ -362,7 +362,7 @@ impl ::prost::Name for UpdateCollection {
     }
 }
 /// Gives a collection an alias, or takes it from another one. Refused (STALE_EPOCH) if the alias names another collection
-/// than the caller thought, and by rules before version 2.
+/// than the caller thought, and below feature level 2.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetAlias {
     #[prost(string, tag = "1")]
@@ -417,7 +417,7 @@ impl ::prost::Name for MarkCollectionDeleting {
     }
 }
 /// Removes a collection that the shard groups have dropped. Refused (STALE_EPOCH) if a group has not: a group that was added
-/// meanwhile may have received images of it. Rules before version 1 do not check that.
+/// meanwhile may have received images of it. Feature level 0 does not check that.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveCollection {
     #[prost(uint64, tag = "1")]
@@ -659,20 +659,20 @@ impl ::prost::Name for RetireGroup {
         "/omma.internal.v1.RetireGroup".into()
     }
 }
-/// From now on, commands are applied by these rules. Every node must know them; one that does not will stop.
+/// From now on, commands are applied at this feature level. Every node must know it; one that does not will stop.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RaiseRules {
+pub struct RaiseFeatureLevel {
     #[prost(uint32, tag = "1")]
-    pub rules: u32,
+    pub feature_level: u32,
 }
-impl ::prost::Name for RaiseRules {
-    const NAME: &'static str = "RaiseRules";
+impl ::prost::Name for RaiseFeatureLevel {
+    const NAME: &'static str = "RaiseFeatureLevel";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.RaiseRules".into()
+        "omma.internal.v1.RaiseFeatureLevel".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.RaiseRules".into()
+        "/omma.internal.v1.RaiseFeatureLevel".into()
     }
 }
 /// Result of a metadata command.
@@ -724,7 +724,7 @@ pub enum MetadataRefusal {
     /// The cluster map has another epoch than the one that the command was planned for.
     StaleEpoch = 12,
     /// Some nodes run a version that does not know the command.
-    OlderRules = 13,
+    FeatureLevelTooLow = 13,
     /// The name belongs to an alias.
     IsAlias = 14,
     /// The collection has an alias.
@@ -752,7 +752,7 @@ impl MetadataRefusal {
             Self::TooFewNodes => "METADATA_REFUSAL_TOO_FEW_NODES",
             Self::NodeInUse => "METADATA_REFUSAL_NODE_IN_USE",
             Self::StaleEpoch => "METADATA_REFUSAL_STALE_EPOCH",
-            Self::OlderRules => "METADATA_REFUSAL_OLDER_RULES",
+            Self::FeatureLevelTooLow => "METADATA_REFUSAL_FEATURE_LEVEL_TOO_LOW",
             Self::IsAlias => "METADATA_REFUSAL_IS_ALIAS",
             Self::HasAlias => "METADATA_REFUSAL_HAS_ALIAS",
             Self::AliasNotFound => "METADATA_REFUSAL_ALIAS_NOT_FOUND",
@@ -775,7 +775,7 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_TOO_FEW_NODES" => Some(Self::TooFewNodes),
             "METADATA_REFUSAL_NODE_IN_USE" => Some(Self::NodeInUse),
             "METADATA_REFUSAL_STALE_EPOCH" => Some(Self::StaleEpoch),
-            "METADATA_REFUSAL_OLDER_RULES" => Some(Self::OlderRules),
+            "METADATA_REFUSAL_FEATURE_LEVEL_TOO_LOW" => Some(Self::FeatureLevelTooLow),
             "METADATA_REFUSAL_IS_ALIAS" => Some(Self::IsAlias),
             "METADATA_REFUSAL_HAS_ALIAS" => Some(Self::HasAlias),
             "METADATA_REFUSAL_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
@@ -991,6 +991,10 @@ pub struct CheckpointManifest {
     /// Two parts: the graph, and the attribute index for the same watermark (a StoredAttributes).
     #[prost(message, optional, tag = "4")]
     pub files: ::core::option::Option<CheckpointFiles>,
+    /// The collection's dimension and quantization, so that the graph can be read before the store is open. Unset by older
+    /// versions.
+    #[prost(message, optional, tag = "5")]
+    pub collection: ::core::option::Option<StoredCollection>,
 }
 impl ::prost::Name for CheckpointManifest {
     const NAME: &'static str = "CheckpointManifest";
@@ -1351,8 +1355,8 @@ pub struct PutRecords {
     /// Precision of the collection's graphs. Only used with the collection's first image.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "3")]
     pub quantization: i32,
-    /// The proposer's clock, in microseconds since 1970: when new images were stored. 0 until the metadata have rules of
-    /// version 2.
+    /// The proposer's clock, in microseconds since 1970: when new images were stored. 0 until the cluster has feature
+    /// level 2.
     #[prost(int64, tag = "4")]
     pub put_micros: i64,
 }
@@ -1386,8 +1390,8 @@ pub struct PutRecord {
     /// See StoredRecord.create_micros. 0 for a new image.
     #[prost(int64, tag = "6")]
     pub create_micros: i64,
-    /// The picture was encoded again: the record also replaces one of the same picture. False until the metadata have rules of
-    /// version 2.
+    /// The picture was encoded again: the record also replaces one of the same picture. False until the cluster has feature
+    /// level 2.
     #[prost(bool, tag = "7")]
     pub reencoded: bool,
 }
@@ -2749,9 +2753,9 @@ pub struct ObserveNodeResponse {
     /// Unspecified from versions without this field: counts as ample.
     #[prost(enumeration = "DiskSpaceLevel", tag = "4")]
     pub disk_space_level: i32,
-    /// The newest rules for metadata that the node knows; 0 from versions without rules.
+    /// The highest feature level that the node knows.
     #[prost(uint32, tag = "5")]
-    pub rules: u32,
+    pub feature_level: u32,
 }
 impl ::prost::Name for ObserveNodeResponse {
     const NAME: &'static str = "ObserveNodeResponse";
@@ -4679,9 +4683,9 @@ pub struct DiscoverResponse {
     /// The node's metadata group has started: a cluster exists or is being formed.
     #[prost(bool, tag = "6")]
     pub forming: bool,
-    /// Newest metadata rules that the node knows.
+    /// The highest feature level that the node knows.
     #[prost(uint32, tag = "7")]
-    pub rules: u32,
+    pub feature_level: u32,
 }
 impl ::prost::Name for DiscoverResponse {
     const NAME: &'static str = "DiscoverResponse";

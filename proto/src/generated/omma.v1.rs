@@ -361,14 +361,12 @@ impl ::prost::Name for DeleteAliasResponse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Quantization {
-    /// The shard nodes' setting. Their default is F16.
+    /// The shard nodes' setting. Their default is I16.
     Unspecified = 0,
-    /// The same as F16, which finds as much.
-    F32 = 1,
     /// 2 bytes per dimension, as scaled 16-bit integers.
-    F16 = 2,
+    I16 = 2,
     /// 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-    /// equally near to a query, like frames of a film, it finds fewer of the very best than F16.
+    /// equally near to a query, like frames of a video, it finds fewer of the very best than I16.
     I8 = 3,
 }
 impl Quantization {
@@ -379,8 +377,7 @@ impl Quantization {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unspecified => "QUANTIZATION_UNSPECIFIED",
-            Self::F32 => "QUANTIZATION_F32",
-            Self::F16 => "QUANTIZATION_F16",
+            Self::I16 => "QUANTIZATION_I16",
             Self::I8 => "QUANTIZATION_I8",
         }
     }
@@ -388,8 +385,7 @@ impl Quantization {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "QUANTIZATION_UNSPECIFIED" => Some(Self::Unspecified),
-            "QUANTIZATION_F32" => Some(Self::F32),
-            "QUANTIZATION_F16" => Some(Self::F16),
+            "QUANTIZATION_I16" => Some(Self::I16),
             "QUANTIZATION_I8" => Some(Self::I8),
             _ => None,
         }

@@ -17,7 +17,7 @@ pub(super) fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
 /// Logs a panic in place of the default output, at a limited rate: a client can send such a picture without end.
 fn log_panic(panic: &PanicHookInfo<'_>) -> bool {
     static PANICS: LogLimit = LogLimit::new();
-    if let Some(LogPermit { skipped }) = PANICS.line() {
+    if let Some(LogPermit { skipped }) = PANICS.try_acquire() {
         let at = panic.location().map(ToString::to_string);
         let why = panic.payload_as_str().map(truncated);
         tracing::warn!(at, why, skipped, "a picture made its decoder panic; it is refused");

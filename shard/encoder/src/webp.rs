@@ -9,9 +9,9 @@ const HEADER_BYTES: usize = 12;
 const FRAME_HEADER_BYTES: usize = 16;
 
 /// A chunk's type, and all bytes from its content on: the decoder does not always stop at the chunk's end.
-type Chunk<'a> = ([u8; 4], &'a [u8]);
+type RiffChunk<'a> = ([u8; 4], &'a [u8]);
 
-fn chunks(mut rest: &[u8]) -> impl Iterator<Item = Chunk<'_>> {
+fn chunks(mut rest: &[u8]) -> impl Iterator<Item = RiffChunk<'_>> {
     std::iter::from_fn(move || {
         let (kind, sized) = rest.split_first_chunk::<4>()?;
         let (size, content) = sized.split_first_chunk::<4>()?;
@@ -35,7 +35,7 @@ fn lossless_size(content: &[u8]) -> Option<(u32, u32)> {
     Some(((bits & 0x3FFF) + 1, (bits >> 14 & 0x3FFF) + 1))
 }
 
-fn frame_size((kind, content): Chunk<'_>) -> Option<(u32, u32)> {
+fn frame_size((kind, content): RiffChunk<'_>) -> Option<(u32, u32)> {
     match &kind {
         b"VP8 " => lossy_size(content),
         b"VP8L" => lossless_size(content),

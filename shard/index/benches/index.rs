@@ -28,7 +28,7 @@ fn index(vectors: &[Vec<f32>], precision: Precision) -> LiveIndex {
 fn graph(c: &mut Criterion) {
     let all = clustered(1, GRAPH + 200, DIMENSION);
     let (base, queries) = all.split_at(GRAPH);
-    for precision in [Precision::F16, Precision::I8] {
+    for precision in [Precision::I16, Precision::I8] {
         let mut group = c.benchmark_group(format!("graph/{precision:?}"));
         group.sample_size(10).throughput(Throughput::Elements(500));
         group.bench_function("insert 500 into an empty one", |b| {
@@ -51,7 +51,7 @@ fn graph(c: &mut Criterion) {
 
 fn unindexed(c: &mut Criterion) {
     let all = clustered(2, 2_001, DIMENSION);
-    let index = index(&all[1..], Precision::F16);
+    let index = index(&all[1..], Precision::I16);
     c.bench_function("unindexed/search 2000", |b| b.iter(|| black_box(index.search(&all[0], K).expect("hits"))));
     c.bench_function("dot/512", |b| b.iter(|| black_box(dot(black_box(&all[0]), black_box(&all[1])))));
 }

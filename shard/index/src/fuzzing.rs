@@ -10,7 +10,7 @@ use super::{IndexConfig, Precision};
 /// If a valid index cannot be used.
 pub fn graph(bytes: &[u8]) {
     let Some((precision, bytes)) = bytes.split_first() else { return };
-    let precision = [Precision::F32, Precision::F16, Precision::I8][usize::from(precision % 3)];
+    let precision = [Precision::I16, Precision::I8][usize::from(precision % 2)];
     let small = IndexConfig {
         precision,
         connectivity: 4,
@@ -20,7 +20,8 @@ pub fn graph(bytes: &[u8]) {
         threads: 4,
         dimension: 4,
     };
-    let Ok(index) = LiveIndex::restore(small, bytes, [4096]) else { return };
+    let Ok(index) = LiveIndex::restore(small, bytes) else { return };
+    index.remove(4096);
     let _ = index.search(&[0.5; 4], 10);
     index.insert(u64::MAX, [0.5; 4]);
     index.link(10).unwrap_or_else(|e| panic!("{e}"));

@@ -10,7 +10,7 @@ use super::builder::{Builder, in_parallel};
 use super::graph::Graph;
 use super::quantize::Query;
 use super::rows::{Rows, View};
-use super::walk::{Accept, BestRows, Scored, Walk};
+use super::walk::{Accept, BeamSearch, BestRows, Scored};
 use super::{Candidate, IndexConfig, IndexError, activity};
 
 /// Rows that are inserted into the graph at once.
@@ -213,7 +213,7 @@ impl Search<'_> {
         let (graph, kept) = (&self.generation.graph, self.size.kept.max(self.size.wanted));
         let copies = graph.copies.read();
         if copies.is_empty() {
-            let found = graph.search(&Walk { view, query, kept, accept, max_rejected })?;
+            let found = graph.search(&BeamSearch { view, query, kept, accept, max_rejected })?;
             return Some(found.into_rows().collect());
         }
         // A row also represents its duplicates, even after its own removal.
@@ -223,7 +223,7 @@ impl Search<'_> {
         };
         let accepted = |row: &usize| accept.is_none_or(|accept| accept(*row));
         let any = |row: usize| all(row).any(|row| accepted(&row));
-        let found = graph.search(&Walk { view, query, kept, accept: Some(&any), max_rejected })?;
+        let found = graph.search(&BeamSearch { view, query, kept, accept: Some(&any), max_rejected })?;
         // There may be thousands of duplicates.
         let some = |row| all(row).filter(accepted).take(self.size.wanted);
         Some(found.into_rows().flat_map(some).collect())

@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 use super::quantize::{Query, dot_of_rows};
 use super::rows::View;
-use super::walk::{BestRows, Scored, Walk};
+use super::walk::{BeamSearch, BestRows, Scored};
 
 /// Candidates of a quick search, which is enough to reach nearly every row.
 pub(super) const QUICK: usize = 24;
@@ -134,7 +134,7 @@ impl Graph {
     }
 
     /// Returns the best rows; `None` if the walk rejected too many.
-    pub(super) fn search(&self, walk: &Walk<'_>) -> Option<BestRows> {
+    pub(super) fn search(&self, walk: &BeamSearch<'_>) -> Option<BestRows> {
         let mut unlinked = self.upper.read().unlinked.clone();
         // Read after `unlinked`: a row is in either until links lead to it.
         let extra = self.extra();
@@ -148,7 +148,7 @@ impl Graph {
     }
 
     /// The permanent entry points.
-    fn entries(&self, walk: &Walk<'_>, extra: &RepairLinks) -> Vec<usize> {
+    fn entries(&self, walk: &BeamSearch<'_>, extra: &RepairLinks) -> Vec<usize> {
         let upper = self.upper.read();
         let entry = upper.entry.filter(|row| *row < walk.view.len()).map(|entry| upper.descend(walk, entry));
         entry.into_iter().chain(extra.entry_points.iter().map(|row| *row as usize)).collect()
@@ -164,7 +164,7 @@ impl Graph {
         let is_other = |other: usize| other != row;
         let (extra, mut quick, mut found) = (self.extra(), Vec::new(), Vec::new());
         for kept in [QUICK.min(kept), kept] {
-            let walk = Walk { view, query: &query, kept, accept: Some(&is_other), max_rejected: 0 };
+            let walk = BeamSearch { view, query: &query, kept, accept: Some(&is_other), max_rejected: 0 };
             let best = walk.run(&extra.links, self.entries(&walk, &extra), || None)?;
             let rows = best.into_rows().map(|other| Scored::new(other, query.score(&view.row(other))));
             quick = std::mem::replace(&mut found, rows.collect());
@@ -209,7 +209,7 @@ impl Graph {
     /// Finds another row of the graph with exactly the same embedding.
     pub(super) fn original_of(&self, view: &View, row: usize) -> Option<usize> {
         let query = Query::new(&view.embedding(row));
-        let walk = Walk { view, query: &query, kept: QUICK, accept: None, max_rejected: usize::MAX };
+        let walk = BeamSearch { view, query: &query, kept: QUICK, accept: None, max_rejected: usize::MAX };
         let (found, wanted) = (self.search(&walk)?, view.row(row));
         let same = |other: &usize| {
             let other = view.row(*other);
@@ -229,7 +229,7 @@ impl Graph {
 
 impl UpperLevels {
     /// Descends greedily through the upper levels, and returns the row at which the search of the ground level begins.
-    fn descend(&self, walk: &Walk<'_>, entry: usize) -> usize {
+    fn descend(&self, walk: &BeamSearch<'_>, entry: usize) -> usize {
         let mut best = walk.estimate(entry);
         for level in self.levels.iter().rev() {
             loop {

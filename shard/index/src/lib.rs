@@ -49,11 +49,9 @@ use rows::Layout;
 /// Precision of embeddings in the index. The caller keeps the exact embeddings and ranks hits by them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Precision {
-    /// The same as f16: hits are ranked by the exact embeddings, so more precision would find nothing more.
-    F32,
     /// 2 bytes per dimension, as scaled 16-bit integers. Searches walk the graph by the first byte, and rank by both.
     #[default]
-    F16,
+    I16,
     /// 1 byte per dimension: the least memory, but searches rank more candidates by the exact embeddings.
     I8,
 }
@@ -63,7 +61,7 @@ impl Precision {
     /// `kept`: what the search keeps anyway.
     fn extra_candidates(self, k: usize, kept: usize) -> usize {
         match self {
-            Self::F32 | Self::F16 => (k / 4).clamp(8, 64),
+            Self::I16 => (k / 4).clamp(8, 64),
             // Eight bits cannot order candidates with similar scores. More of them cost little: the caller reads only the exact
             // embeddings of those that can be among the best.
             Self::I8 => kept.saturating_sub(k).max(k).clamp(16, 128),

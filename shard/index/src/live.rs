@@ -96,15 +96,9 @@ impl LiveIndex {
         Ok(Self::with_generation(config, generation, 0))
     }
 
-    /// Restores an [`Export`]. `removed`: keys that were removed since; those above its watermark are ignored. The caller inserts the
-    /// records above the watermark.
-    pub fn restore(
-        config: IndexConfig,
-        export: impl Read,
-        removed: impl IntoIterator<Item = u64>,
-    ) -> Result<Self, IndexError> {
+    /// Restores an [`Export`]. The caller removes the keys that were removed since, and inserts those above its watermark.
+    pub fn restore(config: IndexConfig, export: impl Read) -> Result<Self, IndexError> {
         let (generation, passed) = checkpoint::read(export, &config)?;
-        removed.into_iter().for_each(|key| generation.rows.remove(key));
         Ok(Self::with_generation(config, generation, passed))
     }
 

@@ -127,7 +127,8 @@ fn a_checkpoint_restores_the_whole_graph() {
     let export = index.export();
     assert_eq!((export.watermark, export.count), (copy, 301));
     let config = IndexConfig::new(DIMENSION);
-    let back = LiveIndex::restore(config.clone(), export.bytes.as_slice(), [key(7), key(299), key(310)]).unwrap();
+    let back = LiveIndex::restore(config.clone(), export.bytes.as_slice()).unwrap();
+    [7, 299, 310].into_iter().for_each(|i| back.remove(key(i)));
     let expected = IndexStats { unindexed: 0, removed: 2, ..index.stats() };
     assert_eq!(back.stats(), expected);
     assert!(expected.extra_links >= 1 && back.verify(10).unwrap() == 0, "nothing is looked for again");
@@ -139,10 +140,10 @@ fn a_checkpoint_restores_the_whole_graph() {
     let keys: Vec<u64> = back.search(&vectors[9], 2).unwrap().iter().take(2).map(|hit| hit.key).collect();
     assert_eq!(keys, [copy, key(310)], "copies outlive their original");
     for cut in [0, 10, 25, 60, export.bytes.len() - 1] {
-        let cut = LiveIndex::restore(config.clone(), &export.bytes[..cut], []);
+        let cut = LiveIndex::restore(config.clone(), &export.bytes[..cut]);
         assert!(matches!(cut, Err(IndexError::Checkpoint(_))));
     }
-    let other = LiveIndex::restore(IndexConfig { precision: Precision::I8, ..config }, export.bytes.as_slice(), []);
+    let other = LiveIndex::restore(IndexConfig { precision: Precision::I8, ..config }, export.bytes.as_slice());
     assert!(matches!(other, Err(IndexError::Checkpoint(_))));
 }
 

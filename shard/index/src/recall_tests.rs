@@ -77,10 +77,10 @@ fn searches_have_high_recall() {
     type Data = fn(&mut SmallRng, usize, usize, usize) -> Vec<Vec<f32>>;
     let rng = || SmallRng::seed_from_u64(12);
     for (name, data, dimension, precision, floor) in [
-        ("clustered", clustered as Data, 64, Precision::F16, 0.99),
-        ("clustered", clustered, 256, Precision::F32, 0.99),
+        ("clustered", clustered as Data, 64, Precision::I16, 0.99),
+        ("clustered", clustered, 256, Precision::I16, 0.99),
         ("clustered, one byte", clustered, 256, Precision::I8, 0.98),
-        ("overlapping", overlapping, 256, Precision::F16, 0.98),
+        ("overlapping", overlapping, 256, Precision::I16, 0.98),
         ("overlapping, one byte", overlapping, 256, Precision::I8, 0.97),
     ] {
         let vectors = data(&mut rng(), 3060, dimension, 40);
@@ -88,7 +88,7 @@ fn searches_have_high_recall() {
         let config = IndexConfig { precision, ..IndexConfig::new(dimension) };
         let index = indexed(base, config.clone());
         let export = index.export();
-        for index in [&index, &LiveIndex::restore(config, export.bytes.as_slice(), []).unwrap()] {
+        for index in [&index, &LiveIndex::restore(config, export.bytes.as_slice()).unwrap()] {
             let recall = recall(index, base, queries, 10);
             assert!(recall >= floor, "{name}, {dimension}: recall {recall}");
         }
@@ -123,7 +123,7 @@ fn nearly_equal_embeddings_stay_in_the_graph() {
         |scene: &Vec<f32>| of_unit_length(scene.iter().map(|x| x + 1e-3 * rng.random_range(-1.0..1.0f32)).collect());
     let frames: Vec<Vec<f32>> =
         scenes.iter().flat_map(|scene| (0..150).map(|_| frame(scene)).collect::<Vec<_>>()).collect();
-    for precision in [Precision::F16, Precision::I8] {
+    for precision in [Precision::I16, Precision::I8] {
         let index = indexed(&frames, IndexConfig { precision, ..IndexConfig::new(256) });
         let is_found =
             |(i, frame): (usize, &Vec<f32>)| index.search(frame, 1).unwrap().iter().any(|hit| hit.key == key(i));
@@ -224,7 +224,7 @@ fn damaged_checkpoints_are_refused_or_usable() {
         let at = rng.random_range(0..bad.len());
         let end = (at + rng.random_range(1..5)).min(bad.len());
         bad[at..end].iter_mut().for_each(|byte| *byte = rng.random());
-        match LiveIndex::restore(config.clone(), bad.as_slice(), []) {
+        match LiveIndex::restore(config.clone(), bad.as_slice()) {
             Err(IndexError::Checkpoint(_)) => refused += 1,
             Err(other) => panic!("{other}"),
             Ok(index) => {
@@ -238,5 +238,5 @@ fn damaged_checkpoints_are_refused_or_usable() {
     // Checkpoints of earlier versions are refused, so that the index is rebuilt.
     let mut old = bytes;
     old[4] = 6;
-    assert!(matches!(LiveIndex::restore(config, old.as_slice(), []), Err(IndexError::Checkpoint(_))));
+    assert!(matches!(LiveIndex::restore(config, old.as_slice()), Err(IndexError::Checkpoint(_))));
 }

@@ -92,7 +92,8 @@ fn work(index: &LiveIndex, model: &Model, rng: &mut SmallRng, writing: &AtomicBo
         if rounds % 5 == 0 {
             let export = index.export();
             let gone = model.removed.lock().clone();
-            let back = LiveIndex::restore(IndexConfig::new(DIMENSION), export.bytes.as_slice(), gone).unwrap();
+            let back = LiveIndex::restore(IndexConfig::new(DIMENSION), export.bytes.as_slice()).unwrap();
+            gone.into_iter().for_each(|key| back.remove(key));
             assert_eq!(back.stats().graph, export.count);
             for _ in 0..20 {
                 let Some(key) = model.any_live(rng).filter(|key| *key <= export.watermark) else { continue };

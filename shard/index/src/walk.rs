@@ -99,7 +99,7 @@ impl Drop for Visited {
 pub(super) type Accept<'a> = &'a dyn Fn(usize) -> bool;
 
 /// Settings of a search.
-pub(super) struct Walk<'a> {
+pub(super) struct BeamSearch<'a> {
     pub(super) view: &'a View,
     pub(super) query: &'a Query,
     /// Number of candidates to keep (HNSW's ef). More improve recall.
@@ -110,7 +110,7 @@ pub(super) struct Walk<'a> {
     pub(super) max_rejected: usize,
 }
 
-impl Walk<'_> {
+impl BeamSearch<'_> {
     /// The approximate score, which directs the search.
     pub(super) fn estimate(&self, row: usize) -> Scored {
         Scored::new(row, self.query.rough(&self.view.row(row)))

@@ -50,7 +50,7 @@ pub(super) async fn answer(
         return routes.oneshot(request).await;
     }
     let (address, holder) = (info.map(|info| info.address), kind.map_or("no peer's", PeerKind::uri));
-    if let Some(LogPermit { skipped }) = REFUSALS.line() {
+    if let Some(LogPermit { skipped }) = REFUSALS.try_acquire() {
         tracing::warn!(?address, holder, path, skipped, "refused a call that the caller's certificate does not allow");
     }
     let message = format!("the caller's certificate ({holder}) does not allow {path}");

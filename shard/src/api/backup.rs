@@ -20,12 +20,8 @@ impl ShardApi {
         request: BeginGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
-        let (shard, target) = self.shard(request.target)?;
-        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let (node, group) = (self.node.clone(), target.group_id);
-        let taken = blocking(move || {
-            shard.state.backup_snapshot(target.collection_uid).map_err(|error| node.read_error(group, error))
-        });
+        let read = self.begin_read(request.target, Some(Barrier::Linearizable), 0, deadline).await?;
+        let taken = blocking(move || read.state.backup_snapshot(read.target.collection_uid).map_err(|e| read.error(e)));
         Ok(BeginGroupBackupResponse { node_id: self.node.node_id, ..taken.await? })
     }
 
@@ -35,10 +31,9 @@ impl ShardApi {
         request: ReadGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<ReadGroupBackupResponse> {
-        let (shard, target) = self.shard(request.target)?;
-        let (backup, uid, after) = (request.backup_id, target.collection_uid, request.after_key);
-        let read = move || shard.state.read_group_backup(backup, uid, after, PAGE_BYTES);
-        self.run_read(0, deadline, move |node| read().map_err(|error| node.read_error(target.group_id, error))).await
+        let read = self.begin_read(request.target, None, 0, deadline).await?;
+        let (backup, uid, after) = (request.backup_id, read.target.collection_uid, request.after_key);
+        blocking(move || read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))).await
     }
 
     pub(super) async fn import_records(

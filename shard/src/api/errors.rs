@@ -21,7 +21,7 @@ impl From<StateError> for ApiError {
             StateError::Store(_)
             | StateError::File { .. }
             | StateError::Transfer(_)
-            | StateError::NewerRules { .. } => Reason::Internal,
+            | StateError::UnknownFeatureLevel(_) => Reason::Internal,
         };
         ApiError::new(reason, error.to_string())
     }
@@ -31,11 +31,6 @@ impl From<StateError> for ApiError {
 pub(super) fn unknown_group(group: GroupId) -> ApiError {
     ApiError::new(Reason::UnknownGroup, format!("this node has no replica of group {group}; refresh the cluster map"))
         .with("group_id", group)
-}
-
-/// The group does not own all slots of the request, or some of them are moving.
-pub(super) fn slots_moved() -> ApiError {
-    ApiError::new(Reason::SlotsMoved, "slots of the request have moved or are moving; refresh the cluster map")
 }
 
 /// A required part of a request between nodes is missing.
@@ -63,7 +58,7 @@ pub(super) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
         ImageRefusal::RequestIdReused => {
             ApiError::field("request_id", "was used before, for another write: use a new one for each write")
         }
-        ImageRefusal::SlotsMoved => slots_moved(),
+        ImageRefusal::SlotsMoved => StateError::SlotsMoved.into(),
         ImageRefusal::OutOfStep => {
             ApiError::new(Reason::MembersChanged, "the move of slots is at another step than the request expects")
         }

@@ -6,86 +6,38 @@ use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
 
-use super::search::{ResponseBudget, check_deadline, wait_until_fresh};
-use super::{ApiResult, ShardApi, errors};
+use super::search::{GroupRead, ResponseBudget, barrier};
+use super::{ApiResult, Reserved, ShardApi, errors};
+use crate::group::Barrier;
+use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ImageFields, ListOptions};
+use crate::node::blocking;
 
-/// Most images that one command deletes.
-const MAX_DELETES_PER_COMMAND: usize = 1000;
 /// Time after which a call starts no further deletions.
 const MAX_DELETE_TIME: Duration = Duration::from_secs(2);
 
 impl ShardApi {
-    pub(super) async fn get(
-        &self,
-        request: GetImagesRequest,
-        deadline: Deadline,
-    ) -> ApiResult<(GetImagesResponse, ResponseBudget)> {
-        let (shard, target) = self.shard(request.target)?;
-        wait_until_fresh(&shard, &target, request.consistency, request.min_applied_index, deadline).await?;
-        self.run_read(request.client, deadline, move |node| {
-            let are_still_served = shard.state.serves(&request.ids)?;
-            let expiry = Expiry::of(&target);
-            let parts = ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail };
-            let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(node, request.client));
-            for id in &request.ids {
-                check_deadline(deadline)?;
-                let found = shard.state.get(target.collection_uid, id, parts);
-                let Some(image) = found.map_err(|e| node.read_error(target.group_id, e))? else { continue };
-                if expiry.as_ref().is_some_and(|expiry| expiry.includes(&image.attributes)) {
-                    continue;
-                }
-                budget.take(&image)?;
-                images.push(image);
-            }
-            if !are_still_served() {
-                return Err(errors::slots_moved());
-            }
-            Ok((GetImagesResponse { images }, budget))
-        })
-        .await
+    pub(super) async fn get(&self, mut request: GetImagesRequest, deadline: Deadline) -> Reserved<GetImagesResponse> {
+        let barrier = barrier(request.consistency, request.min_applied_index);
+        let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
+        blocking(move || read.get(request)).await
     }
 
-    pub(super) async fn list(
-        &self,
-        request: ListGroupRequest,
-        deadline: Deadline,
-    ) -> ApiResult<(ListGroupResponse, ResponseBudget)> {
-        let (shard, target) = self.shard(request.target.clone())?;
-        wait_until_fresh(&shard, &target, request.consistency, request.min_applied_index, deadline).await?;
-        self.run_read(request.client, deadline, move |node| {
-            let (uid, slots) = (target.collection_uid, slot_set(&request.slots));
-            let filter = shard.state.without_expired(uid, request.filter, Expiry::of(&target).as_ref());
-            let options = ListOptions {
-                filter: filter.as_ref(),
-                id_prefix: &request.id_prefix,
-                order: request.order.as_ref(),
-                after: &request.after,
-                count: request.count as usize,
-                parts: ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail },
-                slots: Some(&slots),
-            };
-            let page = shard.state.list(uid, &options);
-            let page = page.map_err(|e| node.read_error(target.group_id, e))?;
-            let mut budget = ResponseBudget::new(node, request.client);
-            page.images.iter().try_for_each(|image| budget.take(image))?;
-            Ok((page, budget))
-        })
-        .await
+    pub(super) async fn list(&self, mut request: ListGroupRequest, deadline: Deadline) -> Reserved<ListGroupResponse> {
+        let barrier = barrier(request.consistency, request.min_applied_index);
+        let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
+        blocking(move || read.list(request)).await
     }
 
-    pub(super) async fn count(&self, request: CountGroupRequest, deadline: Deadline) -> ApiResult<CountGroupResponse> {
-        let (shard, target) = self.shard(request.target.clone())?;
-        wait_until_fresh(&shard, &target, request.consistency, request.min_applied_index, deadline).await?;
-        self.run_read(request.client, deadline, move |node| {
-            let CountGroupRequest { filter, attributes, slots, .. } = request;
-            let uid = target.collection_uid;
-            let filter = shard.state.without_expired(uid, filter, Expiry::of(&target).as_ref());
-            let counts = shard.state.count(uid, filter.as_ref(), &attributes, Some(&slot_set(&slots)));
-            counts.map_err(|e| node.read_error(target.group_id, e))
-        })
-        .await
+    pub(super) async fn count(
+        &self,
+        mut request: CountGroupRequest,
+        deadline: Deadline,
+    ) -> ApiResult<CountGroupResponse> {
+        let barrier = barrier(request.consistency, request.min_applied_index);
+        let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
+        blocking(move || read.count(request)).await
     }
 
     /// Deletes until no image matches or the time is up. The client learns how many images remain, and calls again.
@@ -101,13 +53,11 @@ impl ShardApi {
         let mut done = DeleteMatchingResponse { applied_index: shard.replica.status().applied, ..Default::default() };
         loop {
             // This is a linearizable read, so that it finds all acknowledged images.
-            wait_until_fresh(&shard, &target, 0, 0, deadline).await?;
-            let (state, filter) = (shard.state.clone(), filter.clone());
-            let found = self.run_read(request.client, deadline, move |node| {
-                let found = state.matching(target.collection_uid, &filter, MAX_DELETES_PER_COMMAND);
-                found.map_err(|e| node.read_error(target.group_id, e))
-            });
-            let found = found.await?;
+            let read = self.begin_read(Some(target.clone()), Some(Barrier::Linearizable), request.client, deadline);
+            let (read, filter) = (read.await?, filter.clone());
+            let found =
+                blocking(move || read.state.matching(target.collection_uid, &filter).map_err(|e| read.error(e)))
+                    .await?;
             if found.ids.is_empty() || deadline.left() < min_time_left {
                 return Ok(done);
             }
@@ -115,5 +65,51 @@ impl ShardApi {
             done.deleted_count += outcome.deleted_count;
             done.applied_index = index;
         }
+    }
+}
+
+impl GroupRead {
+    fn get(&self, request: GetImagesRequest) -> Reserved<GetImagesResponse> {
+        let are_still_served = self.state.serves(&request.ids)?;
+        let expiry = Expiry::of(&self.target);
+        let parts = ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail };
+        let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
+        for id in &request.ids {
+            self.check_deadline()?;
+            let found = self.state.get(self.target.collection_uid, id, parts).map_err(|e| self.error(e))?;
+            if let Some(image) = found.filter(|i| !expiry.as_ref().is_some_and(|expiry| expiry.includes(&i.attributes)))
+            {
+                budget.take(&image)?;
+                images.push(image);
+            }
+        }
+        if are_still_served() {
+            Ok(budget.attach_to(GetImagesResponse { images }))
+        } else {
+            Err(StateError::SlotsMoved.into())
+        }
+    }
+
+    fn list(&self, request: ListGroupRequest) -> Reserved<ListGroupResponse> {
+        let (filter, slots) = (self.without_expired(request.filter), slot_set(&request.slots));
+        let options = ListOptions {
+            filter: filter.as_ref(),
+            id_prefix: &request.id_prefix,
+            order: request.order.as_ref(),
+            after: &request.after,
+            count: request.count as usize,
+            parts: ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail },
+            slots: Some(&slots),
+        };
+        let page = self.state.list(self.target.collection_uid, &options).map_err(|e| self.error(e))?;
+        let mut budget = ResponseBudget::new(&self.node, request.client);
+        page.images.iter().try_for_each(|image| budget.take(image))?;
+        Ok(budget.attach_to(page))
+    }
+
+    fn count(&self, request: CountGroupRequest) -> ApiResult<CountGroupResponse> {
+        let (filter, slots) = (self.without_expired(request.filter), slot_set(&request.slots));
+        let counts = self.state.count(self.target.collection_uid, filter.as_ref(), &request.attributes, Some(&slots));
+        counts.map_err(|e| self.error(e))
     }
 }

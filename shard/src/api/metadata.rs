@@ -69,10 +69,10 @@ impl MetadataService for Node {
     }
 }
 
-/// Only the metadata leader may raise the rules: too high a number would stop every replica.
+/// Only the metadata leader may raise the feature level: too high a level would stop every replica.
 fn check_command(command: &MetadataCommand) -> ApiResult<()> {
     match command.command {
-        Some(Command::RaiseRules(_) | Command::FormCluster(_)) => {
+        Some(Command::RaiseFeatureLevel(_) | Command::FormCluster(_)) => {
             Err(ApiError::field("command", "may be sent by shard nodes only"))
         }
         _ => Ok(()),
@@ -129,9 +129,12 @@ mod tests {
     use omma_proto::v1::VectorSpace;
 
     #[test]
-    fn only_nodes_raise_the_rules() {
+    fn only_nodes_raise_the_feature_level() {
         let of = |command| check_command(&MetadataCommand { command: Some(command) }).err().map(|e| e.reason);
-        assert_eq!(of(Command::RaiseRules(RaiseRules { rules: 1 })), Some(Reason::InvalidArgument));
+        assert_eq!(
+            of(Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: 1 })),
+            Some(Reason::InvalidArgument)
+        );
         assert_eq!(of(Command::SetMovesPaused(SetMovesPaused { paused: true })), None);
     }
 

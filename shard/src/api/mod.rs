@@ -36,7 +36,6 @@ use tower::util::MapResponseLayer;
 use tower::{BoxError, service_fn};
 
 use self::checks::check_cluster;
-use self::search::ResponseBudget;
 use crate::group::{GroupError, RaftApi};
 use crate::node::{LocalReplica, Node, blocking};
 
@@ -106,115 +105,48 @@ fn keep_memory(mut answer: http::Response<Body>) -> http::Response<Body> {
     }
 }
 
-/// The shard service: writes and reads of this node's replicas. Each RPC calls the method that serves it.
+/// The shard service: writes and reads of this node's replicas.
 struct ShardApi {
     node: Arc<Node>,
 }
 
 type ApiResult<T> = Result<T, ApiError>;
+/// A large answer, whose memory stays reserved until it is sent.
+type Reserved<T> = ApiResult<Response<T>>;
 type RpcResult<T> = Result<Response<T>, Status>;
 
-#[tonic::async_trait]
-impl ShardService for ShardApi {
-    async fn put_images(&self, request: Request<PutImagesRequest>) -> RpcResult<PutImagesResponse> {
-        self.call(request, "put_images", Self::put).await
-    }
+/// Implements the service from a table: each RPC, and the method that serves it within the caller's deadline.
+macro_rules! shard_service {
+    ($($rpc:ident($request:ty) -> $response:ty = $method:ident;)*) => {
+        #[tonic::async_trait]
+        impl ShardService for ShardApi {
+            $(async fn $rpc(&self, request: Request<$request>) -> RpcResult<$response> {
+                let deadline = Deadline::of(request.metadata());
+                Ok(deadline.run(stringify!($rpc), self.$method(request.into_inner(), deadline)).await??.into())
+            })*
+        }
+    };
+}
 
-    async fn delete_images(&self, request: Request<DeleteImagesRequest>) -> RpcResult<DeleteImagesResponse> {
-        self.call(request, "delete_images", Self::delete).await
-    }
-
-    async fn get_images(&self, request: Request<GetImagesRequest>) -> RpcResult<GetImagesResponse> {
-        self.call_with_budget(request, "get_images", Self::get).await
-    }
-
-    async fn search_group(&self, request: Request<SearchGroupRequest>) -> RpcResult<SearchGroupResponse> {
-        self.call_with_budget(request, "search_group", Self::search).await
-    }
-
-    async fn encode_picture(&self, request: Request<EncodePictureRequest>) -> RpcResult<EncodePictureResponse> {
-        self.call(request, "encode_picture", Self::encode_query_picture).await
-    }
-
-    async fn encode_text(&self, request: Request<EncodeTextRequest>) -> RpcResult<EncodeTextResponse> {
-        self.call(request, "encode_text", Self::encode_text).await
-    }
-
-    async fn list_group(&self, request: Request<ListGroupRequest>) -> RpcResult<ListGroupResponse> {
-        self.call_with_budget(request, "list_group", Self::list).await
-    }
-
-    async fn count_group(&self, request: Request<CountGroupRequest>) -> RpcResult<CountGroupResponse> {
-        self.call(request, "count_group", Self::count).await
-    }
-
-    async fn delete_matching(&self, request: Request<DeleteMatchingRequest>) -> RpcResult<DeleteMatchingResponse> {
-        self.call(request, "delete_matching", Self::delete_matching).await
-    }
-
-    async fn drop_collection(&self, request: Request<DropCollectionRequest>) -> RpcResult<DropCollectionResponse> {
-        self.call(request, "drop_collection", Self::drop_collection).await
-    }
-
-    async fn get_node_status(&self, _: Request<GetNodeStatusRequest>) -> RpcResult<GetNodeStatusResponse> {
-        let node = self.node.clone();
-        // On a blocking thread, because it takes many locks. Replicas hold them only briefly while they apply commands.
-        Ok(Response::new(blocking(move || node.status()).await))
-    }
-
-    async fn begin_group_backup(
-        &self,
-        request: Request<BeginGroupBackupRequest>,
-    ) -> RpcResult<BeginGroupBackupResponse> {
-        self.call(request, "begin_group_backup", Self::begin_group_backup).await
-    }
-
-    async fn read_group_backup(&self, request: Request<ReadGroupBackupRequest>) -> RpcResult<ReadGroupBackupResponse> {
-        self.call(request, "read_group_backup", Self::read_group_backup).await
-    }
-
-    async fn import_records(&self, request: Request<ImportRecordsRequest>) -> RpcResult<ImportRecordsResponse> {
-        self.call(request, "import_records", Self::import_records).await
-    }
-
-    async fn get_digests(&self, request: Request<GetDigestsRequest>) -> RpcResult<GetDigestsResponse> {
-        self.call(request, "get_digests", |api, message, _| api.digest_history(message)).await
-    }
+shard_service! {
+    put_images(PutImagesRequest) -> PutImagesResponse = put;
+    delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
+    get_images(GetImagesRequest) -> GetImagesResponse = get;
+    search_group(SearchGroupRequest) -> SearchGroupResponse = search;
+    encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_query_picture;
+    encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
+    list_group(ListGroupRequest) -> ListGroupResponse = list;
+    count_group(CountGroupRequest) -> CountGroupResponse = count;
+    delete_matching(DeleteMatchingRequest) -> DeleteMatchingResponse = delete_matching;
+    drop_collection(DropCollectionRequest) -> DropCollectionResponse = drop_collection;
+    begin_group_backup(BeginGroupBackupRequest) -> BeginGroupBackupResponse = begin_group_backup;
+    read_group_backup(ReadGroupBackupRequest) -> ReadGroupBackupResponse = read_group_backup;
+    import_records(ImportRecordsRequest) -> ImportRecordsResponse = import_records;
+    get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
+    get_digests(GetDigestsRequest) -> GetDigestsResponse = digest_history;
 }
 
 impl ShardApi {
-    /// Serves one call within the caller's deadline.
-    async fn call<'a, M, T, F>(
-        &'a self,
-        request: Request<M>,
-        name: &'static str,
-        serve: impl FnOnce(&'a Self, M, Deadline) -> F,
-    ) -> RpcResult<T>
-    where
-        F: Future<Output = ApiResult<T>>,
-    {
-        let deadline = Deadline::of(request.metadata());
-        let answer = deadline.run(name, serve(self, request.into_inner(), deadline)).await?;
-        answer.map(Response::new).map_err(Status::from)
-    }
-
-    /// Like `call`, for answers that may be large. The server's outermost layer keeps their memory reserved until they
-    /// are sent.
-    async fn call_with_budget<'a, M, T, F>(
-        &'a self,
-        request: Request<M>,
-        name: &'static str,
-        serve: impl FnOnce(&'a Self, M, Deadline) -> F,
-    ) -> RpcResult<T>
-    where
-        F: Future<Output = ApiResult<(T, ResponseBudget)>>,
-    {
-        let (answer, budget) = self.call(request, name, serve).await?.into_inner();
-        let mut response = Response::new(answer);
-        response.extensions_mut().insert(Arc::new(budget.memory));
-        Ok(response)
-    }
-
     /// This node's replica of the group that a request is for.
     fn shard(&self, target: Option<Target>) -> ApiResult<(LocalReplica, Target)> {
         let target = target.ok_or_else(|| errors::missing("target"))?;
@@ -227,7 +159,13 @@ impl ShardApi {
         Ok((shard, target))
     }
 
-    async fn digest_history(&self, request: GetDigestsRequest) -> ApiResult<GetDigestsResponse> {
+    async fn status(&self, _: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
+        let node = self.node.clone();
+        // On a blocking thread, because it takes many locks. Replicas hold them only briefly while they apply commands.
+        Ok(blocking(move || node.status()).await)
+    }
+
+    async fn digest_history(&self, request: GetDigestsRequest, _: Deadline) -> ApiResult<GetDigestsResponse> {
         let marks = self.node.digest_history(request.group_id).await;
         let marks = marks.ok_or_else(|| errors::unknown_group(request.group_id))?;
         let disk_nearly_full = self.node.config.disk_space.check_for_images().is_err();

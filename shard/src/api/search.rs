@@ -1,22 +1,22 @@
 //! Searches: the embedding of a query, then the nearest images of one group. Also the permits, limits and freshness checks of
 //! all reads.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::QuotaGuard;
-use omma_common::ids::GroupId;
+use omma_common::fair::{Permits, QuotaGuard};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::SlotSet;
 use omma_common::{telemetry, vector};
 use omma_proto::internal::v1::*;
-use omma_proto::v1::Consistency;
+use omma_proto::v1::{Consistency, Filter};
 use prost::Message;
 use tracing::Instrument;
 
-use super::write::{check_space, encode};
-use super::{ApiResult, ShardApi, errors};
+use super::write::{check_space, count_refusal};
+use super::{ApiResult, Reserved, ShardApi, errors};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::recall::AnsweredQuery;
@@ -27,15 +27,15 @@ use crate::node::{LocalReplica, Node, blocking};
 use crate::store::StoreError;
 use omma_encoder::{Flow, TextEmbedding};
 
-/// A running search: the queries of a request, and what they have in common.
-struct GroupSearch {
-    state: ImageState,
-    target: Target,
-    request: SearchGroupRequest,
-    slots: Option<SlotSet>,
-    expiry: Option<Expiry>,
+/// A read of one group that may run: the replica is fresh enough, and it is the client's turn. Its methods block.
+pub(super) struct GroupRead {
+    pub(super) node: Arc<Node>,
+    pub(super) state: ImageState,
+    pub(super) target: Target,
+    pub(super) deadline: Deadline,
     applied_index: u64,
-    deadline: Deadline,
+    /// Held until the work ends, even if the caller has given up before.
+    _permit: Permits,
 }
 
 impl ShardApi {
@@ -46,7 +46,8 @@ impl ShardApi {
     ) -> ApiResult<EncodePictureResponse> {
         check_space(&self.node, &request.vector_space_id)?;
         let flow = Flow { client: request.client, urgent: true };
-        let encoded = encode(&self.node, request.picture, flow, deadline, false).await?;
+        let encoded =
+            self.node.encoder.encode(request.picture, flow, deadline, false).await.inspect_err(count_refusal)?;
         Ok(EncodePictureResponse {
             embedding: vector::to_bytes(&encoded.embedding),
             decode_micros: encoded.decode.as_micros() as u64,
@@ -70,10 +71,9 @@ impl ShardApi {
 
     pub(super) async fn search(
         &self,
-        request: SearchGroupRequest,
+        mut request: SearchGroupRequest,
         deadline: Deadline,
-    ) -> ApiResult<(SearchGroupResponse, ResponseBudget)> {
-        let (shard, target) = self.shard(request.target.clone())?;
+    ) -> Reserved<SearchGroupResponse> {
         let SearchGroupRequest { queries, k, filters, group_by, accuracy, .. } = &request;
         if queries.len() != k.len() {
             return Err(ApiError::field("k", "must be given for each query"));
@@ -83,46 +83,74 @@ impl ShardApi {
                 return Err(ApiError::field(field, "must be given for each query or for none"));
             }
         }
-        let slots = Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty());
-        let span = telemetry::child(|| tracing::debug_span!("read barrier", group = target.group_id));
-        let (consistency, least) = (request.consistency, request.min_applied_index);
-        let applied_index = wait_until_fresh(&shard, &target, consistency, least, deadline).instrument(span).await?;
-        let (client, count, expiry) = (request.client, queries.len(), Expiry::of(&target));
-        let mut search = GroupSearch { state: shard.state, target, request, slots, expiry, applied_index, deadline };
-        let read = move |node: &Node| {
-            let _span = telemetry::child(|| tracing::debug_span!("search", group = search.target.group_id)).entered();
-            let (mut hits, mut budget) = (Vec::with_capacity(count), ResponseBudget::new(node, client));
-            for nth in 0..count {
-                let found = search.answer(node, nth)?;
-                budget.take(&found)?;
-                hits.push(found);
+        let barrier = barrier(request.consistency, request.min_applied_index);
+        let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
+        blocking(move || read.search(request)).await
+    }
+
+    /// Waits until the replica passes `barrier` and has the slot changes in the sender's cluster map, then until it is
+    /// `client`'s turn among the concurrent reads. Without a barrier, any state of the replica will do.
+    pub(super) async fn begin_read(
+        &self,
+        target: Option<Target>,
+        barrier: Option<Barrier>,
+        client: u64,
+        deadline: Deadline,
+    ) -> ApiResult<GroupRead> {
+        let (LocalReplica { replica, state }, target) = self.shard(target)?;
+        let mut applied_index = 0;
+        if let Some(mut barrier) = barrier {
+            if let Barrier::AtLeast(index) = &mut barrier {
+                *index = target.slots_index.max(*index);
             }
-            Ok((SearchGroupResponse { hits, applied_index }, budget))
+            let span = telemetry::child(|| tracing::debug_span!("read barrier", group = target.group_id));
+            applied_index = replica.read_barrier(barrier, deadline).instrument(span).await?;
+            if applied_index < target.slots_index {
+                return Err(StateError::SlotsMoved.into());
+            }
+        }
+        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
+        let permit = deadline.run("waiting for other reads", self.node.reads.acquire(client)).instrument(span).await?;
+        let Some(permit) = permit else {
+            REFUSED.with(&["reads"]).inc();
+            return Err(ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later"));
         };
-        self.run_read(client, deadline, read).await
+        Ok(GroupRead { node: self.node.clone(), state, target, deadline, applied_index, _permit: permit })
     }
 }
 
-impl GroupSearch {
-    /// Answers one of the queries. Blocks.
-    fn answer(&mut self, node: &Node, nth: usize) -> ApiResult<GroupHits> {
-        check_deadline(self.deadline)?;
-        let (uid, request, begun) = (self.target.collection_uid, &mut self.request, Instant::now());
+impl GroupRead {
+    fn search(&self, mut request: SearchGroupRequest) -> Reserved<SearchGroupResponse> {
+        let _span = telemetry::child(|| tracing::debug_span!("search", group = self.target.group_id)).entered();
+        let slots = Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty());
+        let (mut hits, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
+        for nth in 0..request.queries.len() {
+            let found = self.answer(&mut request, nth, slots.as_ref())?;
+            budget.take(&found)?;
+            hits.push(found);
+        }
+        Ok(budget.attach_to(SearchGroupResponse { hits, applied_index: self.applied_index }))
+    }
+
+    /// Answers one of the queries.
+    fn answer(&self, request: &mut SearchGroupRequest, nth: usize, slots: Option<&SlotSet>) -> ApiResult<GroupHits> {
+        self.check_deadline()?;
+        let (uid, begun) = (self.target.collection_uid, Instant::now());
         let mut embedding = vector::from_bytes(&request.queries[nth]).map_err(|e| ApiError::field("queries", e))?;
         vector::normalise(&mut embedding, self.target.dimension as usize)
             .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
         let filter = request.filters.get_mut(nth).map(std::mem::take).filter(|filter| filter.condition.is_some());
-        let filter = self.state.without_expired(uid, filter, self.expiry.as_ref());
+        let filter = self.without_expired(filter);
         let by = request.group_by.get(nth).filter(|by| !by.attribute.is_empty());
         let (k, attributes) = (request.k[nth] as usize, request.include_attributes);
         let accuracy = request.accuracy.get(nth).copied().unwrap_or(1.0);
-        let (filter, slots) = (filter.as_ref(), self.slots.as_ref());
+        let filter = filter.as_ref();
         let query = ImageQuery { embedding: &embedding, k, accuracy, filter, slots, attributes };
         let found = match by {
             None => self.state.search_in(uid, &query),
             Some(by) => self.state.search_per_value(uid, &query, by),
         };
-        let mut hits = found.map_err(|e| node.read_error(self.target.group_id, e))?;
+        let mut hits = found.map_err(|e| self.error(e))?;
         SEARCH_SECONDS.observe_duration(begun.elapsed());
         if let Some(by) = by.filter(|_| !attributes) {
             hits.iter_mut().for_each(|hit| hit.attributes.retain(|name, _| *name == by.attribute));
@@ -131,41 +159,26 @@ impl GroupSearch {
         if filter.is_none() && by.is_none() && self.state.slot_move().0.is_none() {
             let (hits, applied) = (&hits, self.applied_index);
             let answered = || AnsweredQuery { uid, query: embedding, k, hits: hits.clone(), applied };
-            node.recall.offer(&self.state, answered);
+            self.node.recall.offer(&self.state, answered);
         }
         Ok(GroupHits { hits })
     }
-}
 
-impl ShardApi {
-    /// Runs `read` on a thread that may block, once it is `client`'s turn among the concurrent reads.
-    pub(super) async fn run_read<T: Send + 'static>(
-        &self,
-        client: u64,
-        deadline: Deadline,
-        read: impl FnOnce(&Node) -> ApiResult<T> + Send + 'static,
-    ) -> ApiResult<T> {
-        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
-        let permit = deadline.run("waiting for other reads", self.node.reads.acquire(client)).instrument(span).await?;
-        let Some(permit) = permit else {
-            REFUSED.with(&["reads"]).inc();
-            return Err(ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later"));
-        };
-        let (node, parent) = (self.node.clone(), tracing::Span::current());
-        blocking(move || {
-            // Held until the work ends, even if the caller has given up before.
-            let _permit = permit;
-            parent.in_scope(|| read(&node))
-        })
-        .await
+    /// `filter`, and not expired.
+    pub(super) fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
+        self.state.without_expired(self.target.collection_uid, filter, Expiry::of(&self.target).as_ref())
     }
-}
 
-impl Node {
+    /// Fails if the deadline has passed, so that abandoned work ends.
+    pub(super) fn check_deadline(&self) -> ApiResult<()> {
+        let late = || ApiError::new(Reason::DeadlineExceeded, "the deadline passed before the read was done");
+        if self.deadline.passed() { Err(late()) } else { Ok(()) }
+    }
+
     /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
-    pub(super) fn read_error(&self, group: GroupId, error: StateError) -> ApiError {
+    pub(super) fn error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(error, StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }));
-        if is_damage && self.note_read_damage(group, &error) {
+        if is_damage && self.node.note_read_damage(self.target.group_id, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
         }
         error.into()
@@ -176,7 +189,7 @@ impl Node {
 pub(super) struct ResponseBudget {
     /// Bytes that still fit into the message.
     left: usize,
-    pub(super) memory: QuotaGuard,
+    memory: QuotaGuard,
 }
 
 impl ResponseBudget {
@@ -196,28 +209,20 @@ impl ResponseBudget {
         }
         Ok(())
     }
+
+    /// The server's outermost layer keeps the memory reserved until the response is sent.
+    pub(super) fn attach_to<T>(self, answer: T) -> tonic::Response<T> {
+        let mut response = tonic::Response::new(answer);
+        response.extensions_mut().insert(Arc::new(self.memory));
+        response
+    }
 }
 
-/// Fails if the deadline has passed, so that abandoned work ends.
-pub(super) fn check_deadline(deadline: Deadline) -> ApiResult<()> {
-    let late = || ApiError::new(Reason::DeadlineExceeded, "the deadline passed before the read was done");
-    if deadline.passed() { Err(late()) } else { Ok(()) }
-}
-
-/// Waits until the replica's state is as fresh as the read requires, and includes the slot changes in the sender's
-/// cluster map.
-pub(super) async fn wait_until_fresh(
-    shard: &LocalReplica,
-    target: &Target,
-    consistency: i32,
-    min_applied_index: u64,
-    deadline: Deadline,
-) -> ApiResult<u64> {
-    let barrier = match Consistency::try_from(consistency) {
+/// What a read with this consistency level waits for.
+pub(super) fn barrier(consistency: i32, min_applied_index: u64) -> Barrier {
+    match Consistency::try_from(consistency) {
         Ok(Consistency::Any) => Barrier::Any,
-        Ok(Consistency::Session) => Barrier::AtLeast(min_applied_index.max(target.slots_index)),
+        Ok(Consistency::Session) => Barrier::AtLeast(min_applied_index),
         _ => Barrier::Linearizable,
-    };
-    let applied = shard.replica.read_barrier(barrier, deadline).await?;
-    if applied < target.slots_index { Err(errors::slots_moved()) } else { Ok(applied) }
+    }
 }

@@ -15,10 +15,11 @@ use tonic::Code;
 
 use super::{ApiResult, ShardApi, errors, group_commit};
 use crate::group::GroupError;
+use crate::group::state_machine::StateError;
 use crate::images::colours::{self, add_colours};
 use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metadata::rules::ALIASES_AND_TIMES;
+use crate::metadata::feature_level::ALIASES_AND_TIMES;
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
@@ -35,7 +36,7 @@ impl ShardApi {
         }
         let ids: Vec<String> = request.images.iter().map(|i| i.id.clone()).collect();
         if !shard.state.may_write(&ids) {
-            return Err(errors::slots_moved());
+            return Err(StateError::SlotsMoved.into());
         }
         let flow = Flow { client: request.client, urgent: false };
         let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
@@ -86,7 +87,7 @@ impl ShardApi {
 
     /// The creation time of new images; 0 while some replicas may run a version that does not store it.
     pub(super) fn put_micros(&self) -> i64 {
-        if self.node.metadata.current().rules < ALIASES_AND_TIMES { 0 } else { now_micros() }
+        if self.node.metadata.current().feature_level < ALIASES_AND_TIMES { 0 } else { now_micros() }
     }
 }
 
@@ -152,7 +153,7 @@ impl RecordBuilder<'_> {
             }
             None => return Err(errors::missing("content")),
         };
-        let reencoded = reencode && self.node.metadata.current().rules >= ALIASES_AND_TIMES;
+        let reencoded = reencode && self.node.metadata.current().feature_level >= ALIASES_AND_TIMES;
         let embedding = to_bytes(&embedding);
         Ok(PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros: 0, reencoded })
     }
@@ -170,7 +171,8 @@ impl RecordBuilder<'_> {
         let mut backoff = Backoff::in_cluster();
         loop {
             let thumbnail = !self.target.without_thumbnails;
-            match encode(self.node, picture.clone(), self.flow, self.deadline, thumbnail).await {
+            let encoded = self.node.encoder.encode(picture.clone(), self.flow, self.deadline, thumbnail).await;
+            match encoded.inspect_err(count_refusal) {
                 // While the encoder is full, only a request's first picture is refused. Later ones wait: otherwise finished
                 // work would be lost, and two requests could make each other fail again and again.
                 Err(e) if e.reason == Reason::Overloaded && position > 0 && backoff.sleep(self.deadline).await => {}
@@ -184,19 +186,11 @@ impl RecordBuilder<'_> {
     }
 }
 
-/// The embedding of `picture`, from this node's encoder.
-pub(super) async fn encode(
-    node: &Node,
-    picture: Bytes,
-    flow: Flow,
-    deadline: Deadline,
-    thumbnail: bool,
-) -> ApiResult<Encoded> {
-    let encoded = node.encoder.encode(picture, flow, deadline, thumbnail).await;
-    if encoded.as_ref().is_err_and(|error| error.reason == Reason::Overloaded) {
+/// Counts a picture that the encoder refused because it is overloaded.
+pub(super) fn count_refusal(error: &ApiError) {
+    if error.reason == Reason::Overloaded {
         REFUSED.with(&["encoder"]).inc();
     }
-    encoded
 }
 
 /// Refuses pictures if this node's encoder does not produce the collection's vector space.

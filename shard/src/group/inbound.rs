@@ -3,10 +3,9 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, TryFutureExt, future, stream};
+use futures::{StreamExt, TryFutureExt, future, stream};
 use omma_common::error::Reason;
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::serve::ConnectInfo;
@@ -21,16 +20,13 @@ use tonic::{Request, Response, Status, Streaming};
 use super::error::GroupError;
 use super::host::GroupHost;
 use super::replica::Replica;
-use super::snapshot::Spool;
+use super::snapshot::{SNAPSHOT_STALL, Spool};
 use super::state_machine::SnapshotChunks;
 use super::types::{Config, Snapshot};
 use super::wire::{self, Malformed};
 use crate::runtime::blocking;
 
 type RpcResult<T> = Result<Response<T>, Status>;
-
-/// A snapshot transfer is aborted if nothing arrives for this long.
-const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
 
 impl From<Malformed> for Status {
     fn from(error: Malformed) -> Self {
@@ -107,7 +103,7 @@ impl RaftService for RaftApi {
         &self,
         request: Request<Streaming<InstallSnapshotRequest>>,
     ) -> RpcResult<InstallSnapshotResponse> {
-        self.0.handle_snapshot(request.into_inner()).await.map(Response::new)
+        self.0.handle_snapshot(request.into_inner().boxed()).await.map(Response::new)
     }
 
     /// Handles the leader's request to take over.
@@ -120,11 +116,7 @@ impl RaftService for RaftApi {
 }
 
 /// The messages of a snapshot.
-pub(super) trait Messages:
-    Stream<Item = Result<InstallSnapshotRequest, Status>> + Send + Unpin + 'static
-{
-}
-impl<S: Stream<Item = Result<InstallSnapshotRequest, Status>> + Send + Unpin + 'static> Messages for S {}
+type Messages = BoxStream<'static, Result<InstallSnapshotRequest, Status>>;
 
 impl GroupHost {
     /// The replica of `group`, if this node is `to`. After a wipe a node has a new id, but maybe its old address. It must
@@ -148,7 +140,7 @@ impl GroupHost {
     }
 
     /// Receives a snapshot into a file, checks it, and installs it.
-    pub(super) async fn handle_snapshot(&self, mut messages: impl Messages) -> Result<InstallSnapshotResponse, Status> {
+    pub(super) async fn handle_snapshot(&self, mut messages: Messages) -> Result<InstallSnapshotResponse, Status> {
         let Message::Header(header) = next_message(&mut messages).await? else {
             return Err(Malformed("a snapshot without a header".into()).into());
         };
@@ -165,7 +157,7 @@ impl GroupHost {
     }
 }
 
-async fn next_message(messages: &mut impl Messages) -> Result<Message, Status> {
+async fn next_message(messages: &mut Messages) -> Result<Message, Status> {
     let next = tokio::time::timeout(SNAPSHOT_STALL, messages.next()).await;
     let next = next.map_err(|_| Status::deadline_exceeded("nothing of the snapshot arrived for a while"))?;
     let message = next.ok_or_else(|| Malformed("the snapshot ends without a trailer".into()))??;
@@ -173,7 +165,7 @@ async fn next_message(messages: &mut impl Messages) -> Result<Message, Status> {
 }
 
 /// Writes chunks to a file, up to the trailer. Blocks.
-fn receive(folder: &Path, mut messages: impl Messages) -> Result<SnapshotChunks, Status> {
+fn receive(folder: &Path, mut messages: Messages) -> Result<SnapshotChunks, Status> {
     let failed = |e: io::Error| Status::internal(format!("cannot receive the snapshot: {e}"));
     let mut spool = Spool::create(folder).map_err(failed)?;
     loop {

@@ -24,7 +24,7 @@ use tonic::{Code, Status};
 use super::lease::Lease;
 use super::peers::{Peer, Peers};
 use super::purging::SnapshotTransfers;
-use super::snapshot::SnapshotChecksum;
+use super::snapshot::{SNAPSHOT_STALL, SnapshotChecksum};
 use super::state_machine::{SnapshotChunks, StateError};
 use super::types::{Config, Instant, RpcError, Snapshot, Vote};
 use super::wire::{self, Malformed};
@@ -32,8 +32,6 @@ use super::wire::{self, Malformed};
 /// A follower answers an append in a stream after its fsync. Without an answer for this long, the stream is closed and
 /// opened again. Heartbeats decide whether the follower is alive.
 const STREAM_STALL: Duration = Duration::from_secs(5);
-/// A snapshot transfer is aborted if the follower accepts nothing for this long.
-const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
 /// Time limit for installing a snapshot that was sent completely.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Opening a stream takes a round trip, and sometimes a new connection.

@@ -11,14 +11,8 @@ use omma_proto::internal::v1::raft_service_client::RaftServiceClient;
 use parking_lot::{Mutex, RwLock};
 use tonic::transport::Channel;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A silent connection is tested this often.
-const KEEPALIVE_EVERY: Duration = Duration::from_secs(2);
-/// A connection is closed if a test is not answered for this long.
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Bytes in flight per stream and per connection. A snapshot alone cannot fill the connection's window.
-const STREAM_WINDOW: u32 = 4 << 20;
-const CONNECTION_WINDOW: u32 = 16 << 20;
+/// A connection is closed if a ping is not answered for this long.
+const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Host and port of each node. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -79,16 +73,7 @@ impl Peers {
 }
 
 fn connect(dialer: &Dialer, address: &str) -> Result<RaftServiceClient<Channel>, InvalidAddress> {
-    let endpoint = dialer
-        .endpoint(address)?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .http2_keep_alive_interval(KEEPALIVE_EVERY)
-        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-        .keep_alive_while_idle(true)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW);
-    let channel = endpoint.connect_with_connector_lazy(dialer.clone());
-    Ok(RaftServiceClient::new(channel)
+    Ok(RaftServiceClient::new(dialer.node_channel(address, PING_TIMEOUT)?)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES))
 }

@@ -188,7 +188,7 @@ mod tests {
     fn a_snapshot_transfer_keeps_more_entries_if_the_disk_has_space() {
         let (sending, timings) = (SnapshotTransfers::default(), RaftTimings { keep_logs: 7, ..RaftTimings::default() });
         let entries = |free| {
-            let disk_space = DiskSpace::measured(1_000, move || Ok(free));
+            let disk_space = DiskSpace::with_free(1_000, free);
             let activity = Activity::of(sending.is_running_or_recent(Instant::now()), false, IDLE_AFTER);
             retention(activity, disk_space.assess(), &timings).0
         };

@@ -9,6 +9,8 @@ use omma_proto::internal::v1 as proto;
 
 use super::state_machine::{SnapshotChunks, StateError};
 
+/// A transfer is aborted if nothing is sent or received for this long.
+pub(super) const SNAPSHOT_STALL: std::time::Duration = std::time::Duration::from_secs(30);
 /// Largest accepted chunk, in bytes.
 const MAX_CHUNK_BYTES: usize = 16 << 20;
 

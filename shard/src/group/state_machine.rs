@@ -32,8 +32,8 @@ pub enum StateError {
     /// The collection was deleted.
     #[error("the collection was deleted")]
     Dropped,
-    /// The group does not serve all the slots that were asked for.
-    #[error("this replica does not serve these slots; refresh the cluster map")]
+    /// The group does not own all slots of the request, or some of them are moving.
+    #[error("slots of the request have moved or are moving; refresh the cluster map")]
     SlotsMoved,
     /// The answer does not fit into a message.
     #[error("the answer would be too large: ask for less at a time")]
@@ -47,17 +47,11 @@ pub enum StateError {
     /// Too many backups of the group are running.
     #[error("{0} backups of this group are already running: try again in two minutes")]
     TooManyBackups(usize),
-    /// The metadata follow rules that this version does not know.
+    /// The cluster has a feature level that this version does not know.
     #[error(
-        "the cluster's metadata follow rules {rules}, but this version knows only rules up to {known}: run the same version \
-         as the other nodes"
+        "the cluster has feature level {0}, which this version does not know: run the same version as the other nodes"
     )]
-    NewerRules {
-        /// The cluster's rules.
-        rules: u32,
-        /// The newest rules that this version knows.
-        known: u32,
-    },
+    UnknownFeatureLevel(u32),
     /// The vector index failed.
     #[error("the index failed: {0}")]
     Index(#[from] omma_index::IndexError),

@@ -8,13 +8,13 @@ use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use omma_proto::internal::v1::CheckpointManifest;
+use omma_proto::internal::v1::{CheckpointManifest, StoredCollection};
 
 use super::graph_files::{self, PartReader};
 use super::keys::RecordKey;
-use crate::format::{message_with_checksum, open_message};
+use crate::format::{damaged, message_with_checksum, open_message};
 use crate::group::state_machine::StateError;
-use crate::store::{Store, StoreError};
+use crate::store::StoreError;
 use omma_index::Export;
 
 /// This file is written last. A folder without it is not a complete checkpoint.
@@ -29,28 +29,30 @@ pub(super) struct CheckpointExtent {
     pub(super) watermark: RecordKey,
     /// Number of images in its graph.
     pub(super) count: usize,
-    /// Number of the checkpoint; 0 if there is none.
-    pub(super) number: u64,
 }
 
 fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
     folder.join(format!("{uid:016x}.{number}"))
 }
 
-/// The numbers of a collection's checkpoints on disk, ascending.
-fn numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
-    let prefix = format!("{uid:016x}.");
+/// The folders in `folder` whose names are two numbers with a dot between them, ascending. The first has base `radix`.
+pub(super) fn numbered_folders(folder: &Path, radix: u32) -> Result<Vec<(u64, u64)>, StateError> {
     let entries = match fs::read_dir(folder) {
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(at(folder))?,
     };
-    let mut found: Vec<u64> = Vec::new();
+    let parse = |(first, second): (&str, &str)| u64::from_str_radix(first, radix).ok().zip(second.parse().ok());
+    let mut found = Vec::new();
     for entry in entries {
-        let name = entry.map_err(at(folder))?.file_name();
-        found.extend(name.to_str().and_then(|name| name.strip_prefix(&prefix)?.parse::<u64>().ok()));
+        found.extend(entry.map_err(at(folder))?.file_name().to_string_lossy().split_once('.').and_then(parse));
     }
     found.sort_unstable();
     Ok(found)
+}
+
+/// The numbers of a collection's checkpoints on disk, ascending.
+fn numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
+    Ok(numbered_folders(folder, 16)?.into_iter().filter(|(of, _)| *of == uid).map(|(_, number)| number).collect())
 }
 
 pub(super) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> StateError {
@@ -58,30 +60,22 @@ pub(super) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> StateError {
     move |source| StateError::File { path, source }
 }
 
-fn damaged(path: &Path, reason: impl ToString) -> StateError {
-    StateError::Damaged { what: path.display().to_string(), reason: reason.to_string() }
-}
-
-/// Writes the checkpoint after `previous`. When this returns, records up to its watermark are durable, too.
+/// Writes the next checkpoint of a collection. The records up to its watermark must be durable.
 pub(super) fn write(
-    records: &Store,
     folder: &Path,
-    uid: u64,
+    collection: &StoredCollection,
     export: &Export,
     attributes: &[u8],
-    previous: CheckpointExtent,
 ) -> Result<CheckpointExtent, StateError> {
-    // The graph must not contain records that a crash can still lose.
-    records.flush()?;
-    let number = previous.number + 1;
+    let uid = collection.uid;
+    let number = numbers(folder, uid)?.last().map_or(1, |last| last + 1);
     let path = path(folder, uid, number);
-    // A process that died here may have left it.
-    remove_folder(&path)?;
     fs::create_dir_all(&path).map_err(at(&path))?;
     let manifest = |files| CheckpointManifest {
         watermark: export.watermark,
         graph_count: export.count as u64,
         files: Some(files),
+        collection: Some(collection.clone()),
     };
     let files = graph_files::write(&path.join(FILES), &[&export.bytes, attributes]);
     if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
@@ -93,7 +87,7 @@ pub(super) fn write(
     for old in numbers(folder, uid)?.into_iter().filter(|g| *g < number) {
         remove_folder(&self::path(folder, uid, old))?;
     }
-    Ok(CheckpointExtent { watermark: export.watermark, count: export.count, number })
+    Ok(CheckpointExtent { watermark: export.watermark, count: export.count })
 }
 
 fn write_durably(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
@@ -106,6 +100,8 @@ fn write_durably(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
 /// A checkpoint on disk.
 pub(super) struct Checkpoint {
     pub(super) covered: CheckpointExtent,
+    /// The collection at that time; `None` in checkpoints of older versions.
+    pub(super) collection: Option<StoredCollection>,
     pub(super) graph: PartReader,
     pub(super) attributes: PartReader,
 }
@@ -119,20 +115,16 @@ pub(super) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoint>, StateE
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             read => read.map_err(at(&path))?,
         };
-        let manifest: CheckpointManifest = open_message(&format!("manifest of {}", path.display()), &sealed)?;
-        let too_large = |_| damaged(&path, "the image count in its manifest is too large");
-        let covered = CheckpointExtent {
-            watermark: manifest.watermark,
-            count: usize::try_from(manifest.graph_count).map_err(too_large)?,
-            number,
-        };
+        let name = path.display().to_string();
+        let manifest: CheckpointManifest = open_message(&name, &sealed)?;
+        let covered = CheckpointExtent { watermark: manifest.watermark, count: manifest.graph_count as usize };
         let parts = graph_files::read(&path.join(FILES), &manifest.files.unwrap_or_default());
         let parts: [PartReader; 2] = parts
-            .map_err(|e| damaged(&path, e))?
+            .map_err(|e| damaged(&name, e.to_string()))?
             .try_into()
-            .map_err(|_| damaged(&path, "its graph or its attribute index is missing"))?;
+            .map_err(|_| damaged(&name, "its graph or its attribute index is missing"))?;
         let [graph, attributes] = parts;
-        return Ok(Some(Checkpoint { covered, graph, attributes }));
+        return Ok(Some(Checkpoint { covered, collection: manifest.collection, graph, attributes }));
     }
     Ok(None)
 }
@@ -165,31 +157,29 @@ pub(super) fn is_due(covered: CheckpointExtent, graph: usize, idle: bool) -> boo
     graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(covered.count / share)
 }
 
-/// Corrupts a collection's newest checkpoint.
 #[cfg(test)]
-pub(super) fn corrupt(folder: &Path, uid: u64) {
-    let newest = *numbers(folder, uid).unwrap().last().unwrap();
-    let files = graph_files::files(&path(folder, uid, newest).join(FILES)).unwrap();
-    let largest = files.into_iter().max_by_key(|file| file.metadata().unwrap().len()).unwrap();
-    let mut bytes = fs::read(&largest).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(&largest, bytes).unwrap();
-}
-
-#[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::io::Read;
 
     use super::*;
+
+    /// Corrupts a collection's newest checkpoint.
+    pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
+        let newest = *numbers(folder, uid).unwrap().last().unwrap();
+        let files = graph_files::files(&path(folder, uid, newest).join(FILES)).unwrap();
+        let largest = files.into_iter().max_by_key(|file| file.metadata().unwrap().len()).unwrap();
+        let mut bytes = fs::read(&largest).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(&largest, bytes).unwrap();
+    }
 
     fn export(len: usize, watermark: u64) -> Export {
         Export { bytes: (0..len).map(|i| (i * i / 7) as u8).collect(), watermark, count: len / 100 }
     }
 
-    fn store(dir: &tempfile::TempDir) -> (Store, PathBuf) {
-        let store = Store::open(dir.path(), 64 << 20).unwrap();
-        (store, dir.path().join("checkpoints"))
+    fn collection() -> StoredCollection {
+        StoredCollection { uid: 1, ..StoredCollection::default() }
     }
 
     fn whole(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
@@ -206,13 +196,13 @@ mod tests {
     #[test]
     fn a_new_checkpoint_replaces_the_old_one() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, folder) = store(&dir);
+        let folder = dir.path().join("checkpoints");
         assert!(whole(&folder).is_none());
         let (a, b) = (export(3_000_000, 5), export(200_000, 9));
-        let first = write(&store, &folder, 1, &a, b"attributes", CheckpointExtent::default()).unwrap();
+        let first = write(&folder, &collection(), &a, b"attributes").unwrap();
         assert_eq!(whole(&folder).unwrap(), (first, a.bytes, b"attributes".to_vec()));
-        let second = write(&store, &folder, 1, &b, &[], first).unwrap();
-        assert_eq!(second, CheckpointExtent { watermark: 9, count: 2000, number: 2 });
+        let second = write(&folder, &collection(), &b, &[]).unwrap();
+        assert_eq!(second, CheckpointExtent { watermark: 9, count: 2000 });
         assert_eq!(whole(&folder).unwrap(), (second, b.bytes.clone(), Vec::new()));
         assert_eq!(numbers(&folder, 1).unwrap(), [2]);
         remove(&folder, 1).unwrap();
@@ -223,21 +213,21 @@ mod tests {
     #[test]
     fn an_unfinished_checkpoint_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, folder) = store(&dir);
+        let folder = dir.path().join("checkpoints");
         let a = export(200_000, 5);
-        let first = write(&store, &folder, 1, &a, &[], CheckpointExtent::default()).unwrap();
+        let first = write(&folder, &collection(), &a, &[]).unwrap();
         graph_files::write(&path(&folder, 1, 2).join(FILES), &[b"begun"]).unwrap();
         assert_eq!(whole(&folder).unwrap(), (first, a.bytes.clone(), Vec::new()));
-        let second = write(&store, &folder, 1, &a, &[], first).unwrap();
-        assert_eq!(whole(&folder).unwrap().0, second);
+        let second = write(&folder, &collection(), &a, &[]).unwrap();
+        assert_eq!((whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()), (second, vec![3]));
     }
 
     /// Flips a byte of the largest files in turn, at a few places.
     #[test]
     fn damage_is_reported_or_harmless() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, folder) = store(&dir);
-        write(&store, &folder, 1, &export(200_000, 9), &[7; 1_000], CheckpointExtent::default()).unwrap();
+        let folder = dir.path().join("checkpoints");
+        write(&folder, &collection(), &export(200_000, 9), &[7; 1_000]).unwrap();
         let expected = whole(&folder).unwrap();
         let mut files = graph_files::files(&folder).unwrap();
         files.sort_by_key(|file| std::cmp::Reverse(file.metadata().unwrap().len()));
@@ -270,7 +260,7 @@ mod tests {
 
     #[test]
     fn checkpoints_are_due_in_proportion_to_the_graph() {
-        let covered = CheckpointExtent { watermark: 10, count: 100_000, number: 1 };
+        let covered = CheckpointExtent { watermark: 10, count: 100_000 };
         assert!(!is_due(covered, 110_000, false) && is_due(covered, 110_000, true));
         assert!(is_due(covered, 125_000, false));
         assert!(!is_due(CheckpointExtent::default(), 1_999, true));

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
 use parking_lot::{Mutex, RwLock};
 
-use super::checkpoint::CheckpointExtent;
+use super::checkpoint::{Checkpoint, CheckpointExtent};
 use super::digest::{self, Digest};
 use super::record_cache::RecordCache;
 use crate::disk_space::DiskSpace;
@@ -49,8 +49,7 @@ impl ImagesConfig {
     pub(super) fn index(&self, stored: &StoredCollection) -> IndexConfig {
         let precision = match stored.quantization() {
             Quantization::Unspecified => self.precision.unwrap_or_default(),
-            Quantization::F32 => Precision::F32,
-            Quantization::F16 => Precision::F16,
+            Quantization::I16 => Precision::I16,
             Quantization::I8 => Precision::I8,
         };
         let Self { index_threads: threads, expansion_search, exact_below, .. } = *self;
@@ -59,7 +58,7 @@ impl ImagesConfig {
 }
 
 /// A collection that can be searched.
-pub(super) struct Collection {
+pub(crate) struct Collection {
     pub(super) uid: u64,
     pub(super) index: LiveIndex,
     pub(super) attributes: RwLock<AttributeIndex>,
@@ -71,6 +70,22 @@ impl Collection {
     /// An empty collection.
     pub(super) fn new(uid: u64, config: IndexConfig) -> Result<Self, IndexError> {
         Ok(Self { uid, index: LiveIndex::new(config)?, attributes: RwLock::default(), covered: Mutex::default() })
+    }
+
+    /// Reads a checkpoint into memory. If its attribute index is unusable, that index begins empty.
+    pub(super) fn restore(uid: u64, config: IndexConfig, mut checkpoint: Checkpoint) -> Result<Self, IndexError> {
+        let read_attributes = || {
+            AttributeIndex::restore(&mut checkpoint.attributes).unwrap_or_else(|error| {
+                tracing::warn!(collection_uid = uid, %error, "building the attribute index again from records");
+                AttributeIndex::default()
+            })
+        };
+        let (attributes, index) = std::thread::scope(|scope| {
+            let attributes = scope.spawn(read_attributes);
+            let index = LiveIndex::restore(config, checkpoint.graph);
+            (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), index)
+        });
+        Ok(Self { uid, index: index?, attributes: RwLock::new(attributes), covered: Mutex::new(checkpoint.covered) })
     }
 }
 

@@ -17,6 +17,8 @@ use omma_index::attributes::CountedValue;
 
 /// Most values that are counted per attribute.
 const MAX_VALUES: usize = 1000;
+/// Most images that one command deletes.
+const MAX_DELETES: usize = 1000;
 
 impl ImageState {
     /// Counts the images of a collection that satisfy `filter`, and how many have each value of `attributes`. For
@@ -28,58 +30,65 @@ impl ImageState {
         attributes: &[String],
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
-        let all = Filter::default();
-        let counts = self.read(uid, slots, |view| {
-            let removals = view.data.removals.now();
-            let only = view.only.map(|only| keys_in(view, only)).transpose()?;
-            let index = view.collection.attributes.read();
-            let mut selection = index.select(filter.unwrap_or(&all));
-            if let Some(only) = only {
-                selection.retain(|key| only.contains(&key));
+        let mut read = self.read(uid, slots);
+        while let Some(view) = read.attempt()? {
+            let (counts, raced) = count(&view, filter.unwrap_or(&Filter::default()), attributes)?;
+            if view.is_consistent(raced) {
+                return Ok(counts);
             }
-            let counted: Vec<_> =
-                attributes.iter().map(|name| (name.clone(), index.counts(name, &selection, MAX_VALUES))).collect();
-            drop(index);
-            let mut raced = false;
-            let mut counts = CountGroupResponse { image_count: selection.len() as u64, attributes: Vec::new() };
-            for (attribute, (found, truncated)) in counted {
-                let mut values = Vec::with_capacity(found.len());
-                for (value, image_count) in found {
-                    let value = value_of(view, &attribute, value)?;
-                    raced |= value.is_none();
-                    values.extend(value.map(|value| ValueCount { value: Some(value), image_count }));
-                }
-                counts.attributes.push(AttributeCounts { attribute, values, truncated });
-            }
-            Ok((counts, raced || !view.data.removals.is_unchanged_since(removals)))
-        });
+        }
         let none = |name: &String| AttributeCounts { attribute: name.clone(), ..AttributeCounts::default() };
-        let nothing = || CountGroupResponse { image_count: 0, attributes: attributes.iter().map(none).collect() };
-        Ok(counts?.unwrap_or_else(nothing))
+        Ok(CountGroupResponse { image_count: 0, attributes: attributes.iter().map(none).collect() })
     }
 
-    /// Returns a command that deletes up to `most` images that satisfy a filter, in writable slots. It keeps images
+    /// Returns a command that deletes up to 1,000 images that satisfy a filter, in writable slots. It keeps images
     /// that are replaced before it is applied.
-    pub fn matching(&self, uid: u64, filter: &Filter, most: usize) -> Result<DeleteRecords, StateError> {
-        let found = self.read(uid, None, |view| {
-            let slots = view.data.slots();
-            let selection = view.collection.attributes.read().select(filter);
-            let mut found = DeleteRecords::default();
-            for key in selection.keys() {
-                if found.ids.len() == most {
-                    break;
-                }
-                let stored = record(&view.data.table, uid, key)?;
-                if let Some(stored) = stored.filter(|stored| slots.is_writable(slot_of(&stored.id))) {
-                    found.ids.push(stored.id);
-                    found.keys.push(key);
-                }
+    pub fn matching(&self, uid: u64, filter: &Filter) -> Result<DeleteRecords, StateError> {
+        let (mut read, mut found) = (self.read(uid, None), DeleteRecords::default());
+        // One attempt is enough: the caller counts the remaining images afterwards.
+        let Some(view) = read.attempt()? else { return Ok(found) };
+        let (slots, selection) = (view.data.slots(), view.collection.attributes.read().select(filter));
+        for key in selection.keys() {
+            if found.ids.len() == MAX_DELETES {
+                break;
             }
-            // A race does not matter here: the caller counts the remaining images afterwards.
-            Ok((found, false))
-        });
-        Ok(found?.unwrap_or_default())
+            let stored = record(&view.data.table, uid, key)?;
+            if let Some(stored) = stored.filter(|stored| slots.is_writable(slot_of(&stored.id))) {
+                found.ids.push(stored.id);
+                found.keys.push(key);
+            }
+        }
+        Ok(found)
     }
+}
+
+/// The counts, and whether a record was removed meanwhile.
+fn count(
+    view: &CollectionView<'_>,
+    filter: &Filter,
+    names: &[String],
+) -> Result<(CountGroupResponse, bool), StateError> {
+    let removals = view.data.removals.now();
+    let only = view.only.as_ref().map(|only| keys_in(view, only)).transpose()?;
+    let index = view.collection.attributes.read();
+    let mut selection = index.select(filter);
+    if let Some(only) = only {
+        selection.retain(|key| only.contains(&key));
+    }
+    let counted: Vec<_> = names.iter().map(|name| index.counts(name, &selection, MAX_VALUES)).collect();
+    drop(index);
+    let mut raced = false;
+    let mut counts = CountGroupResponse { image_count: selection.len() as u64, attributes: Vec::new() };
+    for (name, (found, truncated)) in names.iter().zip(counted) {
+        let mut values = Vec::with_capacity(found.len());
+        for (value, image_count) in found {
+            let value = value_of(view, name, value)?;
+            raced |= value.is_none();
+            values.extend(value.map(|value| ValueCount { value: Some(value), image_count }));
+        }
+        counts.attributes.push(AttributeCounts { attribute: name.clone(), values, truncated });
+    }
+    Ok((counts, raced || !view.data.removals.is_unchanged_since(removals)))
 }
 
 /// Keys of the records in the slots `only`, needed while the group also holds records of other slots.

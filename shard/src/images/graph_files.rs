@@ -18,8 +18,8 @@ type Db = sled::Db<LEAF_FANOUT>;
 
 /// Entries per leaf. A change of one entry rewrites its leaf. Part of the format.
 const LEAF_FANOUT: usize = 16;
-/// Bytes of a part per entry.
-const CHUNK: usize = 64 << 10;
+/// Bytes of a part per entry. sled keeps 512 leaves in memory, however small its cache. Smaller ones are slow to write.
+const CHUNK: usize = 32 << 10;
 const CACHE_BYTES: usize = 8 << 20;
 /// zstd's level. Embeddings hardly compress, and higher levels take longer.
 const COMPRESSION_LEVEL: i32 = -7;
@@ -64,7 +64,7 @@ pub(super) struct PartReader {
 impl PartReader {
     fn new(db: &Db, part: u8) -> Result<Self> {
         /// Chunks to read ahead.
-        const AHEAD: usize = 16;
+        const AHEAD: usize = 32;
         let (sender, chunks) = sync_channel(AHEAD);
         // Without an end, because sled reads all entries behind it, too.
         let entries = db.range(key(part, 0)..);

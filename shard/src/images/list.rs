@@ -49,25 +49,28 @@ impl ListOptions<'_> {
     }
 
     fn wants(&self, id: &str, view: &CollectionView<'_>) -> bool {
-        id.starts_with(self.id_prefix) && view.only.is_none_or(|only| only.contains(slot_of(id)))
+        id.starts_with(self.id_prefix) && view.only.as_ref().is_none_or(|only| only.contains(slot_of(id)))
     }
 }
 
 impl ImageState {
     /// Returns the next page of a collection. A page may be short although more images follow.
     pub fn list(&self, uid: u64, options: &ListOptions<'_>) -> Result<Page, StateError> {
-        let group = self.inner.group;
-        let page = self.read(uid, options.slots, |view| match options.order {
-            None => match by_id(view, options)? {
-                Some(found) => Ok(found),
-                None => by_id_from_index(view, options),
-            },
-            Some(order) => {
-                let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
-                by_attribute(view, options, Order { attribute, descending: order.descending, group })
+        let mut read = self.read(uid, options.slots);
+        while let Some(view) = read.attempt()? {
+            let (page, raced) = match options.order {
+                None => by_id(&view, options)?.map_or_else(|| by_id_from_index(&view, options), Ok)?,
+                Some(order) => {
+                    let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
+                    let order = Order { attribute, descending: order.descending, group: self.inner.group };
+                    by_attribute(&view, options, order)?
+                }
+            };
+            if view.is_consistent(raced) {
+                return Ok(page);
             }
-        });
-        Ok(page?.unwrap_or_default())
+        }
+        Ok(Page::default())
     }
 }
 
@@ -156,7 +159,7 @@ fn from_index<K: Clone>(
     next: impl Fn(&Option<K>, usize) -> Vec<(K, RecordKey)>,
     encode: impl Fn(&K) -> Bytes,
 ) -> Result<(Page, bool), StateError> {
-    let CollectionView { data, collection, .. } = *view;
+    let CollectionView { data, collection, .. } = view;
     let removals = data.removals.now();
     // A replaced image has another record, so it may have been seen twice or not at all.
     let checked = |page| Ok((page, !data.removals.is_unchanged_since(removals)));

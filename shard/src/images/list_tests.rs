@@ -167,10 +167,10 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let state = open(&dir);
     apply(&state, 1, put(0..3, 0, &mut rng));
-    let found = state.matching(UID, &Filter::default(), 9).unwrap();
+    let found = state.matching(UID, &Filter::default()).unwrap();
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
     apply(&state, 2, put(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
     assert_eq!((outcome.deleted_count, outcome.existed), (2, vec![true, false, true]));
-    assert_eq!(state.matching(UID, &Filter::default(), 9).unwrap().ids, ["i001"]);
+    assert_eq!(state.matching(UID, &Filter::default()).unwrap().ids, ["i001"]);
 }

@@ -194,12 +194,14 @@ fn rebuild(data: &ReplicaData, collection: &Collection, is_needed: impl Fn() -> 
 }
 
 fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
+    let Some(stored) = data.collections.stored(collection.uid) else { return Ok(()) };
     let started = Instant::now();
     let export = collection.index.export();
     // Exported after the graph: a record that is removed from now on leaves a tombstone, which a restart applies to both.
     let attributes = attributes::export(&collection.attributes, export.watermark);
-    let previous = *collection.covered.lock();
-    let covered = checkpoint::write(&state.store, &data.checkpoints, collection.uid, &export, &attributes, previous)?;
+    // The graph must not contain records that a crash can still lose.
+    state.store.flush()?;
+    let covered = checkpoint::write(&data.checkpoints, &stored, &export, &attributes)?;
     *collection.covered.lock() = covered;
     *state.checkpointed.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());

@@ -1,5 +1,5 @@
 //! Searches of one collection: the index returns candidates, and their exact embeddings rank them. Searches,
-//! lists and counts notice through [`ImageState::read`] what changes meanwhile.
+//! lists and counts notice through [`OptimisticRead`] what changes meanwhile.
 //!
 //! Embeddings come from [`super::record_cache`], which may still have removed records. While nothing is removed, this is
 //! harmless, because all candidates of the index exist. If something was removed during a search, the search checks in the
@@ -13,6 +13,7 @@ use omma_common::slot::{SLOTS, SlotSet, slot_of};
 use omma_common::topk::{Ranked, TopK};
 use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::Filter;
+use parking_lot::MutexGuard;
 use prost::Message;
 
 use super::collection::Collection;
@@ -44,51 +45,68 @@ pub struct ImageQuery<'a> {
     pub attributes: bool,
 }
 
-/// A collection as a read sees it.
-pub(super) struct CollectionView<'a> {
-    pub(super) data: &'a ReplicaData,
-    pub(super) collection: &'a Collection,
-    /// The slots to return, if the index also holds others.
-    pub(super) only: Option<&'a SlotSet>,
-    /// Whether changes wait for this read. Such a read must be fast.
-    pub(super) blocks_changes: bool,
+/// Most attempts at one read, if records change during it. The last attempt blocks changes.
+const MAX_ATTEMPTS: usize = 4;
+
+/// A read of a collection that takes no lock, and is repeated if records or slots change during it.
+pub(super) struct OptimisticRead<'a> {
+    state: &'a ImageState,
+    uid: u64,
+    slots: Option<&'a SlotSet>,
+    attempts: usize,
+    /// What the running attempt reads.
+    data: Option<Arc<ReplicaData>>,
 }
 
-/// Most attempts at one read, if records change during it. The last attempt blocks changes.
-const MAX_TRIES: usize = 4;
+/// A collection as one attempt at a read sees it.
+pub(super) struct CollectionView<'a> {
+    pub(super) data: &'a ReplicaData,
+    pub(super) collection: Arc<Collection>,
+    /// The slots to return, if the index also holds others.
+    pub(super) only: Option<SlotSet>,
+    slots_version: u64,
+    /// Held by the last attempt: changes wait for it, so it must be fast.
+    apply_lock: Option<MutexGuard<'a, ()>>,
+}
 
 impl ImageState {
     /// The images that `query` finds in collection `uid`, the nearest first; none if nothing was ever put there. Their
     /// scores are computed from the f32 embeddings, so they are the same on every replica. Fails if the group does not
     /// serve all slots of `query`.
     pub fn search_in(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
-        let found = self.read(uid, query.slots, |view| NearestSearch { view, query }.find());
-        Ok(found?.unwrap_or_default())
-    }
-
-    /// Calls `read` for a collection, limited to the images in `slots`. `read` returns its result, and whether records
-    /// changed meanwhile; then it is called again. `None` if this group never had an image of the collection.
-    pub(super) fn read<T>(
-        &self,
-        uid: u64,
-        slots: Option<&SlotSet>,
-        mut read: impl FnMut(&CollectionView<'_>) -> Result<(T, bool), StateError>,
-    ) -> Result<Option<T>, StateError> {
-        let mut tries = 0;
-        loop {
-            tries += 1;
-            let (data, blocks_changes) = (self.data(), tries == MAX_TRIES);
-            let _apply_lock = blocks_changes.then(|| data.apply_lock.lock());
-            let version = data.slots_version.now();
-            let only = slots_to_read(&data.slots(), slots)?;
-            let Some(collection) = data.collections.to_read(uid)? else { return Ok(None) };
-            let view = CollectionView { data: &data, collection: &collection, only: only.as_ref(), blocks_changes };
-            let (found, raced) = read(&view)?;
-            let same_slots = data.slots_version.is_unchanged_since(version);
-            if (!raced && same_slots) || blocks_changes {
-                return Ok(Some(found));
+        let mut read = self.read(uid, query.slots);
+        while let Some(view) = read.attempt()? {
+            let (hits, raced) = NearestSearch { view: &view, query }.find()?;
+            if view.is_consistent(raced) {
+                return Ok(hits);
             }
         }
+        Ok(Vec::new())
+    }
+
+    /// Begins a read of the images in `slots`; `None`: in all slots that the group serves.
+    pub(super) fn read<'a>(&'a self, uid: u64, slots: Option<&'a SlotSet>) -> OptimisticRead<'a> {
+        OptimisticRead { state: self, uid, slots, attempts: 0, data: None }
+    }
+}
+
+impl OptimisticRead<'_> {
+    /// Begins the next attempt. `None` if this group never had an image of the collection.
+    pub(super) fn attempt(&mut self) -> Result<Option<CollectionView<'_>>, StateError> {
+        self.attempts += 1;
+        let data = &**self.data.insert(self.state.data());
+        let apply_lock = (self.attempts >= MAX_ATTEMPTS).then(|| data.apply_lock.lock());
+        let slots_version = data.slots_version.now();
+        let only = slots_to_read(&data.slots(), self.slots)?;
+        let collection = data.collections.to_read(self.uid)?;
+        Ok(collection.map(|collection| CollectionView { data, collection, only, slots_version, apply_lock }))
+    }
+}
+
+impl CollectionView<'_> {
+    /// Whether the result of this attempt is valid. `raced`: whether records that it needed have changed meanwhile.
+    pub(super) fn is_consistent(&self, raced: bool) -> bool {
+        self.apply_lock.is_some() || (!raced && self.data.slots_version.is_unchanged_since(self.slots_version))
     }
 }
 
@@ -144,7 +162,7 @@ impl NearestSearch<'_> {
     /// that the record that replaced it may be missing. `None` if too many candidates are in slots that are not
     /// requested, and the index has more.
     fn rank(&self, count: usize) -> Result<Option<(Vec<ScoredRecord>, bool)>, StateError> {
-        let CollectionView { data, collection, only, .. } = *self.view;
+        let CollectionView { data, collection, only, .. } = self.view;
         let (mut raced, mut in_other_slots, mut errors_are_bounded) = (false, false, true);
         let mut top = TopK::new(self.query.k);
         let (candidates, selection) = self.candidates(count)?;
@@ -159,7 +177,7 @@ impl NearestSearch<'_> {
                 raced |= was_removed(data, key);
                 continue;
             };
-            if only.is_some_and(|only| !only.contains(slot_of(&record.id))) {
+            if only.as_ref().is_some_and(|only| !only.contains(slot_of(&record.id))) {
                 in_other_slots = true;
                 continue;
             }
@@ -177,7 +195,7 @@ impl NearestSearch<'_> {
 
     /// Up to `k` candidates from the index. If the search has a filter, also returns the records that satisfy it.
     fn candidates(&self, k: usize) -> Result<(Vec<Candidate>, Option<Selection>), StateError> {
-        let (collection, ImageQuery { accuracy, filter, slots, .. }) = (self.view.collection, *self.query);
+        let (collection, ImageQuery { accuracy, filter, slots, .. }) = (&self.view.collection, *self.query);
         // The coordinator merges the best hits of all groups, and this group has only a part of the images: a hash
         // spreads them evenly over slots. While its index also has images of other slots, the size of that part is
         // unknown.
@@ -193,7 +211,7 @@ impl NearestSearch<'_> {
         }
         let image_count = collection.attributes.read().len();
         let found = search(None)?;
-        if found.len() >= k.min(image_count) || self.view.blocks_changes {
+        if found.len() >= k.min(image_count) || self.view.apply_lock.is_some() {
             return Ok((found, None));
         }
         // If very many embeddings are nearly equal, the graph may not be connected, and a search finds only one component.
@@ -213,7 +231,7 @@ impl NearestSearch<'_> {
         mut raced: bool,
         removals: u64,
     ) -> Result<(Vec<GroupHit>, bool), StateError> {
-        let (data, collection) = (self.view.data, self.view.collection);
+        let (data, collection) = (self.view.data, &self.view.collection);
         let (mut hits, mut bytes) = (Vec::with_capacity(best.len()), 0);
         let unchanged = data.removals.is_unchanged_since(removals);
         for ScoredRecord { key, score, record: cached } in best {

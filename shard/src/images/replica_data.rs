@@ -1,7 +1,6 @@
 //! Everything that a replica has of its images: the table, and an index of each collection. Opens it from disk.
 
-use std::io::Read;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,19 +10,17 @@ use parking_lot::{Mutex, RwLock};
 
 use super::collection::{Collection, Collections, ImagesConfig};
 use super::digest_history::DigestHistory;
-use super::keys::{self, RecordKey};
+use super::preload::Preloaded;
 use super::record_cache::RecordReader;
 use super::records::{embeddings_from, records_from};
 use super::sequence_lock::SequenceLock;
 use super::slots::Slots;
 use super::state::ImageState;
-use super::{checkpoint, create_time, outcomes};
+use super::{checkpoint, create_time, keys, outcomes};
 use crate::format::{open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::metrics::REPLAYED_IMAGES;
 use crate::store::{Batch, Store, Table};
-use omma_index::attributes::AttributeIndex;
-use omma_index::{IndexConfig, LiveIndex};
 
 /// Most old generations that a start looks for and removes. They remain if a reader takes longer than an install waits.
 const MAX_STALE_GENERATIONS: u64 = 16;
@@ -56,14 +53,15 @@ pub(super) struct ReplicaData {
 }
 
 const CATALOG: &str = "catalog";
+pub(super) const CHECKPOINTS: &str = "checkpoints";
 
 fn state_name(group: GroupId, generation: u64) -> String {
     format!("state.{group}.{generation}")
 }
 
-/// The folder of a generation's checkpoints.
-pub(super) fn checkpoints_of(store: &Store, group: GroupId, generation: u64) -> PathBuf {
-    store.path().join("checkpoints").join(format!("{group}.{generation}"))
+/// The folder of a generation's checkpoints, within the folder of the `store`.
+pub(super) fn checkpoints_of(store: &Path, group: GroupId, generation: u64) -> PathBuf {
+    store.join(CHECKPOINTS).join(format!("{group}.{generation}"))
 }
 
 /// The generation in use.
@@ -82,7 +80,7 @@ pub(super) fn switch_generation(store: &Store, group: GroupId, generation: u64) 
 /// Removes everything that belongs to a generation.
 pub(super) fn remove_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.drop_table(&state_name(group, generation))?;
-    checkpoint::remove_folder(&checkpoints_of(store, group, generation))
+    checkpoint::remove_folder(&checkpoints_of(store.path(), group, generation))
 }
 
 /// Removes all generations except `current`: interrupted installs leave the next one, slow readers leave old ones.
@@ -108,7 +106,7 @@ pub(super) fn state_table(store: &Store, group: GroupId, generation: u64) -> Res
 }
 
 impl ReplicaData {
-    /// Opens or creates a generation.
+    /// Opens or creates a generation, without its collections.
     pub(super) fn open(
         store: &Store,
         group: GroupId,
@@ -119,10 +117,10 @@ impl ReplicaData {
         let applied = table.get(keys::APPLIED)?.map_or(Ok(0), |v| open_u64("index", &v))?;
         let slots = table.get(keys::SLOTS)?.map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
         let removed = table.get(keys::REMOVED)?.map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
-        let data = Self {
+        Ok(Self {
             generation,
             config: config.clone(),
-            checkpoints: checkpoints_of(store, group, generation),
+            checkpoints: checkpoints_of(store.path(), group, generation),
             collections: Collections::default(),
             apply_lock: Mutex::default(),
             applied: AtomicU64::new(applied),
@@ -134,25 +132,24 @@ impl ReplicaData {
             removed_bytes: AtomicU64::new(removed),
             forgotten: AtomicU64::new(outcomes::open_table(&table)?),
             table,
-        };
-        data.open_collections()?;
-        Ok(data)
+        })
     }
 
-    fn open_collections(&self) -> Result<(), StateError> {
+    /// Opens all collections, from `preloaded` where it has them.
+    pub(super) fn open_collections(self, mut preloaded: Preloaded) -> Result<Self, StateError> {
         for entry in self.table.prefix(keys::COLLECTIONS) {
             let stored: StoredCollection = open_message("collection", &entry?.1)?;
             if stored.dropped {
                 self.collections.update([stored]);
             } else {
-                let live = Arc::new(self.open_collection(&stored)?);
+                let live = Arc::new(self.open_collection(&stored, &mut preloaded)?);
                 self.collections.insert(stored, live);
             }
         }
         for entry in self.table.prefix(keys::CLEARED) {
             self.collections.cleared(keys::trailing_key(&entry?.0)?);
         }
-        Ok(())
+        Ok(self)
     }
 
     /// Applies a batch that removes about `bytes` from the table. The caller holds the apply lock.
@@ -175,16 +172,26 @@ impl ReplicaData {
 
     /// Opens a collection from its newest checkpoint, and adds the records that are newer, oldest first. If the
     /// checkpoint is damaged, the indexes begin empty.
-    fn open_collection(&self, stored: &StoredCollection) -> Result<Collection, StateError> {
+    fn open_collection(&self, stored: &StoredCollection, preloaded: &mut Preloaded) -> Result<Collection, StateError> {
         let (uid, config) = (stored.uid, self.config.index(stored));
-        let mut collection = match self.restore(uid, config.clone()) {
-            Err(error) if !matches!(error, StateError::Store(_)) => {
+        let preloaded = preloaded.remove(&(self.generation, uid)).filter(|found| *found.index.config() == config);
+        let restore = || match checkpoint::read(&self.checkpoints, uid)? {
+            Some(found) => Ok::<_, StateError>(Collection::restore(uid, config.clone(), found)?),
+            None => Ok(Collection::new(uid, config.clone())?),
+        };
+        let mut collection = match preloaded.map_or_else(restore, Ok) {
+            Ok(restored) => restored,
+            Err(error) => {
                 tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: building the graph again from records");
                 checkpoint::remove(&self.checkpoints, uid)?;
                 Collection::new(uid, config)?
             }
-            restored => restored?,
         };
+        for entry in self.table.prefix(&keys::tombstones(uid)) {
+            let key = keys::trailing_key(&entry?.0)?;
+            collection.index.remove(key);
+            collection.attributes.get_mut().remove(key);
+        }
         for entry in embeddings_from(&self.table, uid, collection.covered.get_mut().watermark + 1) {
             let (key, embedding) = entry?;
             collection.index.insert(key, embedding);
@@ -196,30 +203,5 @@ impl ReplicaData {
             attributes.insert_image(key, &record.id, create_time::inserted(&record, key), &record.attributes);
         }
         Ok(collection)
-    }
-
-    /// A collection as in its newest checkpoint; empty if there is none.
-    fn restore(&self, uid: u64, config: IndexConfig) -> Result<Collection, StateError> {
-        let Some(mut found) = checkpoint::read(&self.checkpoints, uid)? else {
-            return Ok(Collection::new(uid, config)?);
-        };
-        let removed = self.table.prefix(&keys::tombstones(uid)).map(|entry| keys::trailing_key(&entry?.0));
-        let removed: Vec<RecordKey> = removed.collect::<Result<_, _>>()?;
-        let read_attributes = || {
-            let mut bytes = Vec::new();
-            found.attributes.read_to_end(&mut bytes).map_err(checkpoint::at(&self.checkpoints))?;
-            let restored = AttributeIndex::restore(&bytes, removed.iter().copied());
-            Ok::<_, StateError>(restored.unwrap_or_else(|error| {
-                tracing::warn!(collection_uid = uid, %error, "building the attribute index again from records");
-                AttributeIndex::default()
-            }))
-        };
-        let (attributes, index) = std::thread::scope(|scope| {
-            let attributes = scope.spawn(read_attributes);
-            let index = LiveIndex::restore(config, found.graph, removed.iter().copied());
-            (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), index)
-        });
-        let (attributes, index) = (attributes?, index?);
-        Ok(Collection { uid, index, attributes: RwLock::new(attributes), covered: Mutex::new(found.covered) })
     }
 }

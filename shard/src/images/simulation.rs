@@ -89,7 +89,7 @@ pub(super) struct Replica {
 impl Replica {
     pub(super) fn open(folder: PathBuf) -> Self {
         let store = Store::open(&folder, 16 << 20).unwrap();
-        let config = ImagesConfig { precision: Some(Precision::F16), index_threads: 1, ..ImagesConfig::default() };
+        let config = ImagesConfig { precision: Some(Precision::I16), index_threads: 1, ..ImagesConfig::default() };
         Self { state: ImageState::open(store, 1, &config).unwrap(), folder }
     }
 

@@ -25,7 +25,7 @@ use super::simulation::{DIMENSION, Replica, UID, vector};
 use super::slots::{slot_ranges, slot_set};
 use super::tests::WITH_EMBEDDING;
 use crate::group::state_machine::StateMachine;
-use crate::node::slots::{MoveAction, Side, next_action};
+use crate::node::slots::{MoveAction, MoveSide, next_action};
 use group::Group;
 
 const IDS: u32 = 40;
@@ -251,7 +251,7 @@ impl World {
                 let imported_index = source.r#move.as_ref().map_or(0, |m| m.step_index);
                 let slots = self.moving.slots.clone();
                 let step = StepSlots { move_id: 1, action: action.into(), slots, imported_index };
-                (usize::from(side == Side::Target), 0, Command::StepSlots(step))
+                (usize::from(side == MoveSide::Target), 0, Command::StepSlots(step))
             }
             MoveAction::Copy(cursor) => {
                 let Ok(read) = self.groups[0].leader().state.export(1, cursor) else { return };

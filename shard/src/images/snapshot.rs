@@ -26,7 +26,7 @@ const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
 const ENTRIES_PER_BATCH: usize = 768;
 
 fn damaged(reason: impl Into<String>) -> StateError {
-    StateError::Damaged { what: "snapshot".to_owned(), reason: reason.into() }
+    crate::format::damaged("snapshot", reason)
 }
 
 /// Returns the snapshot of the state, as chunks. Must be called while nothing is applied; the chunks may be read later.

@@ -14,6 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use super::backup_snapshot::BackupSnapshots;
 use super::collection::ImagesConfig;
 use super::maintenance::Maintenance;
+use super::preload::Preloaded;
 use super::replica_data::{
     ReplicaData, current_generation, remove_generation, remove_other_generations, state_table, switch_generation,
 };
@@ -74,9 +75,19 @@ pub struct StateStats {
 impl ImageState {
     /// Opens the state of `group` in `store`, or creates an empty one, and starts its maintenance thread.
     pub fn open(store: Store, group: GroupId, config: &ImagesConfig) -> Result<Self, StateError> {
+        Self::open_with(store, group, config, Preloaded::new())
+    }
+
+    /// As [`ImageState::open`], with checkpoints that are in memory already.
+    pub(crate) fn open_with(
+        store: Store,
+        group: GroupId,
+        config: &ImagesConfig,
+        preloaded: Preloaded,
+    ) -> Result<Self, StateError> {
         let generation = current_generation(&store, group)?;
         remove_other_generations(&store, group, generation)?;
-        let data = ReplicaData::open(&store, group, generation, config)?;
+        let data = ReplicaData::open(&store, group, generation, config)?.open_collections(preloaded)?;
         let inner = Arc::new(Inner {
             group,
             store,
@@ -160,8 +171,8 @@ impl Inner {
         received.store(0, Ordering::Relaxed);
         written?;
         switch_generation(store, *group, generation)?;
-        let installed = Arc::new(ReplicaData::open(store, *group, generation, &config)?);
-        let old = std::mem::replace(&mut *data.write(), installed);
+        let installed = ReplicaData::open(store, *group, generation, &config)?.open_collections(Preloaded::new())?;
+        let old = std::mem::replace(&mut *data.write(), Arc::new(installed));
         // Waits for readers of the old tables. If one takes too long, the next start removes the tables.
         let deadline = Instant::now() + Duration::from_secs(60);
         while Arc::strong_count(&old) > 1 && Instant::now() < deadline {

@@ -37,7 +37,7 @@ pub(super) fn seed() -> u64 {
 
 pub(super) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let config = ImagesConfig { precision: Some(Precision::F16), index_threads: 2, ..ImagesConfig::default() };
+    let config = ImagesConfig { precision: Some(Precision::I16), index_threads: 2, ..ImagesConfig::default() };
     ImageState::open(store, 1, &config).unwrap()
 }
 
@@ -185,6 +185,7 @@ fn a_dropped_collection_leaves_nothing_behind() {
     // Without maintenance, which would clean up at once.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
     let data = ReplicaData::open(&store, 1, 0, &ImagesConfig::default()).unwrap();
+    let data = data.open_collections(Default::default()).unwrap();
     assert!(data.collections.awaiting_cleanup().is_empty(), "a restart does not clean up again");
     drop((data, store));
 

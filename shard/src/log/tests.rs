@@ -341,7 +341,7 @@ fn a_write_larger_than_a_segment_gets_its_own_segment() {
 #[test]
 fn a_full_disk_stops_preallocation_but_not_the_log() {
     let dir = tempfile::tempdir().unwrap();
-    let disk_space = DiskSpace::measured(1 << 20, || Ok(1 << 19));
+    let disk_space = DiskSpace::with_free(1 << 20, 1 << 19);
     let mut model = Model::new();
     let mut log = super::open(dir.path(), SEGMENT, disk_space).unwrap();
     for _ in 0..30 {

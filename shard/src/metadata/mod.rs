@@ -2,13 +2,13 @@
 //! get replicas.
 
 mod aliases;
+pub(crate) mod feature_level;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub(crate) mod groups;
 mod moves;
 mod nodes;
 pub(crate) mod planner;
-pub(crate) mod rules;
 mod state;
 mod state_machine;
 

@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Collection, VectorSpace};
 
-use super::rules::{self, ALIASES_AND_TIMES, REMOVAL_CHECKS_GROUPS};
+use super::feature_level::{self, ALIASES_AND_TIMES, REMOVAL_CHECKS_GROUPS};
 use super::{aliases, groups, moves, nodes};
 
 /// Applies the command at log `index`.
@@ -37,7 +37,9 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
         Some(Command::SwitchSlots(switch)) => without_collection(groups::switch(metadata, &switch)),
         Some(Command::EndSlotMove(end)) => without_collection(groups::end_move(metadata, end.move_id)),
         Some(Command::RetireGroup(retire)) => without_collection(groups::retire(metadata, &retire)),
-        Some(Command::RaiseRules(raise)) => without_collection(Ok(rules::raise(metadata, raise.rules))),
+        Some(Command::RaiseFeatureLevel(raise)) => {
+            without_collection(Ok(feature_level::raise(metadata, raise.feature_level)))
+        }
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => update_collection(metadata, update),
@@ -79,7 +81,7 @@ fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> Changed {
     metadata.encoder_space = form.encoder_space;
     metadata.epoch = 1;
     metadata.next_collection_uid = 1;
-    rules::raise(metadata, form.rules);
+    feature_level::raise(metadata, form.feature_level);
     Ok(true)
 }
 
@@ -135,7 +137,11 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
         quantization: create.quantization,
         without_thumbnails: create.without_thumbnails,
         picture_url: create.picture_url,
-        expiry_attribute: if metadata.rules < ALIASES_AND_TIMES { String::new() } else { create.expiry_attribute },
+        expiry_attribute: if metadata.feature_level < ALIASES_AND_TIMES {
+            String::new()
+        } else {
+            create.expiry_attribute
+        },
         // The coordinator adds counts and digest when it answers.
         ..Collection::default()
     };
@@ -147,8 +153,8 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
 }
 
 fn update_collection(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
-    if metadata.rules < ALIASES_AND_TIMES {
-        return Err(MetadataRefusal::OlderRules);
+    if metadata.feature_level < ALIASES_AND_TIMES {
+        return Err(MetadataRefusal::FeatureLevelTooLow);
     }
     let collection = live_collection(metadata, &update.name)?;
     let before = collection.clone();
@@ -178,7 +184,7 @@ fn mark_deleting(metadata: &mut Metadata, name: &str) -> Applied {
 fn remove_collection(metadata: &mut Metadata, remove: &RemoveCollection) -> Applied {
     let RemoveCollection { collection_uid: uid, last_group_id: last } = *remove;
     let is_it = |e: &CollectionEntry| e.deleting && e.collection.as_ref().is_some_and(|c| c.uid == uid);
-    let checks_groups = last != 0 && metadata.rules >= REMOVAL_CHECKS_GROUPS;
+    let checks_groups = last != 0 && metadata.feature_level >= REMOVAL_CHECKS_GROUPS;
     match metadata.collections.iter().position(is_it) {
         Some(_) if checks_groups && metadata.groups.iter().any(|g| g.group_id > last) => {
             Err(MetadataRefusal::StaleEpoch)
@@ -192,7 +198,7 @@ fn remove_collection(metadata: &mut Metadata, remove: &RemoveCollection) -> Appl
 #[cfg(test)]
 mod tests {
     use super::*;
-    use omma_proto::internal::v1::{Group, MarkCollectionDeleting, Node, PutNode, RaiseRules};
+    use omma_proto::internal::v1::{Group, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel};
 
     fn node(node_id: u64, address: &str) -> Node {
         Node { node_id, address: address.into(), ..Node::default() }
@@ -205,7 +211,7 @@ mod tests {
             nodes: vec![node(2, "b"), node(1, "a")],
             groups: vec![Group { group_id: 1, ..Group::default() }],
             encoder_space: None,
-            rules: 0,
+            feature_level: 0,
         };
         let outcome = run(&mut metadata, 1, Command::FormCluster(form.clone()));
         assert!(matches!(outcome, Outcome::Done(_)));
@@ -266,16 +272,16 @@ mod tests {
         // Added after the other groups dropped the collection.
         m.groups.push(Group { group_id: 2, ..Group::default() });
         let remove = |last_group_id| Command::RemoveCollection(RemoveCollection { collection_uid: 1, last_group_id });
-        let raise = |rules| Command::RaiseRules(RaiseRules { rules });
+        let raise = |feature_level| Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level });
         let mut older = m.clone();
         assert_eq!(uid(run(&mut older, 4, remove(1))), 1, "as replicas of an older version apply it");
 
         run(&mut m, 4, raise(1));
-        assert_eq!((m.rules, m.version), (1, 4));
+        assert_eq!((m.feature_level, m.version), (1, 4));
         assert_eq!(run(&mut m, 5, remove(1)), refusal(MetadataRefusal::StaleEpoch));
         assert_eq!(m.collections.len(), 1);
         run(&mut m, 6, raise(0));
-        assert_eq!((m.rules, m.version), (1, 4), "never lowered");
+        assert_eq!((m.feature_level, m.version), (1, 4), "never lowered");
         assert_eq!(uid(run(&mut m, 7, remove(2))), 1);
         assert!(m.collections.is_empty());
         assert_eq!(uid(run(&mut m, 8, remove(1))), 0, "again, late");
@@ -298,8 +304,8 @@ mod tests {
             })
         };
         run(&mut m, 2, expiring("a"));
-        assert_eq!(run(&mut m, 3, update()), refusal(MetadataRefusal::OlderRules));
-        run(&mut m, 4, Command::RaiseRules(RaiseRules { rules: ALIASES_AND_TIMES }));
+        assert_eq!(run(&mut m, 3, update()), refusal(MetadataRefusal::FeatureLevelTooLow));
+        run(&mut m, 4, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: ALIASES_AND_TIMES }));
         run(&mut m, 5, expiring("b"));
         let attributes = |m: &Metadata| {
             m.collections.iter().map(|e| e.collection.clone().unwrap().expiry_attribute).collect::<Vec<_>>()

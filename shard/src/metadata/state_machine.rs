@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{Metadata, MetadataCommand};
 use prost::Message;
 use tokio::sync::watch;
 
-use super::{rules, state};
+use super::{feature_level, state};
 use crate::format::{damaged, message_with_checksum, open, open_message, with_checksum};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use crate::store::{Batch, Store, Table};
@@ -34,7 +34,7 @@ impl MetadataStateMachine {
             Some(value) => open_message("metadata", &value)?,
             None => Metadata::default(),
         };
-        rules::check(&metadata)?;
+        feature_level::check(&metadata)?;
         Ok(Self { store, table, current: Arc::new(watch::Sender::new(Arc::new(metadata))) })
     }
 
@@ -76,7 +76,7 @@ impl StateMachine for MetadataStateMachine {
             // What cannot be decoded is refused, like a command of a kind that this version does not know.
             let command = command.map(|bytes| MetadataCommand::decode(bytes).unwrap_or_default());
             let outcome = command.map(|command| state::apply(&mut metadata, index, command));
-            rules::check(&metadata)?;
+            feature_level::check(&metadata)?;
             outcomes.push(outcome.map(|o| o.encode_to_vec().into()).unwrap_or_default());
         }
         self.save(&metadata, &raft)?;
@@ -103,7 +103,7 @@ impl StateMachine for MetadataStateMachine {
             }
         }
         let metadata = Metadata::decode(&bytes[..]).map_err(|e| damaged("metadata snapshot", e.to_string()))?;
-        rules::check(&metadata)?;
+        feature_level::check(&metadata)?;
         self.save(&metadata, &raft)?;
         self.flush()?;
         self.publish(metadata);
@@ -114,7 +114,7 @@ impl StateMachine for MetadataStateMachine {
 #[cfg(test)]
 mod tests {
     use omma_proto::internal::v1::metadata_command::Command;
-    use omma_proto::internal::v1::{FormCluster, Group, Node, RaiseRules};
+    use omma_proto::internal::v1::{FormCluster, Group, Node, RaiseFeatureLevel};
 
     use super::*;
 
@@ -126,30 +126,29 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_stops_at_unknown_rules_and_changes_nothing() {
+    fn a_replica_stops_at_an_unknown_feature_level_and_changes_nothing() {
         let (_dir, store, machine) = machine();
         let form = FormCluster {
             cluster_id: "c".into(),
             nodes: vec![Node { node_id: 1, ..Node::default() }],
             groups: vec![Group { group_id: 1, ..Group::default() }],
             encoder_space: None,
-            rules: 0,
+            feature_level: 0,
         };
         let apply = |index, command| {
             let command = Some(MetadataCommand { command: Some(command) }.encode_to_vec().into());
             machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
         };
-        let is_newer =
-            |error: StateError| matches!(error, StateError::NewerRules { rules, .. } if rules > rules::NEWEST);
+        let is_newer = |error: StateError| matches!(error, StateError::UnknownFeatureLevel(level) if level > feature_level::NEWEST);
         apply(1, Command::FormCluster(form)).unwrap();
-        apply(2, Command::RaiseRules(RaiseRules { rules: rules::NEWEST })).unwrap();
+        apply(2, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: feature_level::NEWEST })).unwrap();
         let before = machine.current();
-        let newer = RaiseRules { rules: rules::NEWEST + 1 };
-        assert!(apply(3, Command::RaiseRules(newer)).is_err_and(is_newer));
+        let newer = RaiseFeatureLevel { feature_level: feature_level::NEWEST + 1 };
+        assert!(apply(3, Command::RaiseFeatureLevel(newer)).is_err_and(is_newer));
         assert_eq!(machine.current(), before);
 
         // Metadata of a newer version, as it stores or sends them.
-        let left = Metadata { rules: rules::NEWEST + 1, ..(*before).clone() };
+        let left = Metadata { feature_level: feature_level::NEWEST + 1, ..(*before).clone() };
         let sent = Bytes::from(left.encode_to_vec());
         assert!(machine.install(Bytes::new(), Box::new(std::iter::once(Ok(sent)))).is_err_and(is_newer));
         assert!(MetadataStateMachine::open(store.clone()).is_ok());

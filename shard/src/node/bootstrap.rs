@@ -89,7 +89,7 @@ async fn form_cluster(node: &Node, found: &BTreeMap<NodeId, DiscoverResponse>) -
         nodes,
         groups,
         encoder_space: Some(node.encoder_space()),
-        rules: found.values().map(|peer| peer.rules).min().unwrap_or_default(),
+        feature_level: found.values().map(|peer| peer.feature_level).min().unwrap_or_default(),
     };
     placement::propose(node, Command::FormCluster(form)).await
 }

@@ -21,12 +21,8 @@ pub(super) async fn finish_deletions(node: &Node) {
     loop {
         tokio::time::sleep(TICK).await;
         let metadata = node.metadata.current();
-        let deleting: Vec<u64> = metadata
-            .collections
-            .iter()
-            .filter(|e| e.deleting)
-            .filter_map(|e| e.collection.as_ref().map(|c| c.uid))
-            .collect();
+        let deleting = metadata.collections.iter().filter(|entry| entry.deleting);
+        let deleting: Vec<u64> = deleting.filter_map(|entry| Some(entry.collection.as_ref()?.uid)).collect();
         first_seen.retain(|uid, _| deleting.contains(uid));
         for uid in deleting {
             let seen = *first_seen.entry(uid).or_insert_with(Instant::now);

@@ -9,7 +9,7 @@ use omma_proto::v1::{EncoderStatus, NodeStatus, ReplicaStatus, VectorSpace};
 use super::Node;
 use crate::group::GroupState;
 use crate::images::StateStats;
-use crate::metadata::rules::NEWEST;
+use crate::metadata::feature_level::NEWEST;
 
 impl Node {
     /// The vector space of this node's encoder.
@@ -47,7 +47,7 @@ impl Node {
             zone: self.config.flags.zone.clone(),
             // If this is unknown, peers must not form another cluster.
             forming: self.metadata_replica.is_initialised().await.unwrap_or(true),
-            rules: NEWEST,
+            feature_level: NEWEST,
         }
     }
 

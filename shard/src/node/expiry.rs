@@ -16,8 +16,6 @@ use crate::images::Expiry;
 const TICK: Duration = Duration::from_secs(2);
 /// Images are deleted this long after they expire, in case this node's clock is ahead. Reads ignore expired images.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
-/// Most images that one command deletes.
-const MAX_DELETES_PER_COMMAND: usize = 1000;
 /// Most commands in a row for one collection and group, so that the others have their turn.
 const MAX_COMMANDS: usize = 100;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,7 +25,7 @@ pub(super) async fn delete_expired(node: &Node) {
     loop {
         tokio::time::sleep(TICK).await;
         let expiring = expiring_collections(&node.metadata.current());
-        for shard in node.shards().iter().filter(|_| !expiring.is_empty()) {
+        for shard in &node.shards() {
             for (uid, attribute) in &expiring {
                 let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
                 let (group, expiry) = (shard.replica.group(), Expiry { attribute: attribute.clone(), until });
@@ -57,7 +55,7 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
         }
         let (state, expiry) = (shard.state.clone(), expiry.clone());
         let find = move || match state.has_expired(uid, &expiry) {
-            true => state.matching(uid, &expiry.filter(), MAX_DELETES_PER_COMMAND),
+            true => state.matching(uid, &expiry.filter()),
             false => Ok(DeleteRecords::default()),
         };
         let found = blocking(find).await?;

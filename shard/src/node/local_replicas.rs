@@ -77,11 +77,10 @@ impl LocalReplicas {
             None => self.table.remove(group.to_be_bytes())?,
         }
         self.store.flush()?;
-        let mut copies = self.copies.lock();
         match copy {
-            Some(copy) => drop(copies.insert(group, copy)),
-            None => drop(copies.remove(&group)),
-        }
+            Some(copy) => self.copies.lock().insert(group, copy),
+            None => self.copies.lock().remove(&group),
+        };
         Ok(())
     }
 }
@@ -101,7 +100,8 @@ impl Node {
         }
         self.list_copy(group, Some(CopyState::InUse)).await?;
         let (store, config) = (self.store.clone(), self.config.images.clone());
-        let state = blocking(move || ImageState::open(store, group, &config)).await?;
+        let preloaded = self.preloads.take(group).await;
+        let state = blocking(move || ImageState::open_with(store, group, &config, preloaded)).await?;
         let replica = self.host.start(group, Arc::new(state.clone())).await?;
         let shard = LocalReplica { replica, state };
         self.shards.write().insert(group, shard.clone());
@@ -185,6 +185,7 @@ impl Node {
         if !self.wait_until_unused(group).await {
             return Ok(false);
         }
+        drop(self.preloads.take(group).await);
         let store = self.store.clone();
         blocking(move || ImageState::remove(&store, group)).await?;
         self.list_copy(group, None).await?;

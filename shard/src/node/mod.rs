@@ -42,7 +42,7 @@ use stores::Stores;
 use crate::config::{ShardConfig, cores};
 use crate::group::state_machine::StateError;
 use crate::group::{AddressBook, GroupError, GroupHost, Replica};
-use crate::images::ImageState;
+use crate::images::{ImageState, Preloads};
 use crate::metadata::MetadataStateMachine;
 pub(crate) use crate::runtime::blocking;
 use crate::store::{Store, StoreError};
@@ -146,6 +146,7 @@ pub(crate) struct Node {
     /// Whether each node last reported a nearly full disk.
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
     store: Store,
+    preloads: Preloads,
     local_replicas: Arc<LocalReplicas>,
     shards: RwLock<HashMap<GroupId, LocalReplica>>,
     _identity: Identity,
@@ -161,7 +162,7 @@ impl Node {
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
         let encoder = async { blocking(move || Encoder::start(model)).await.map_err(NodeError::Encoder) };
         let opened = stores::open(&config, &addresses, &dialer, identity);
-        let ((identity, stores, metadata_replica), encoder) = tokio::try_join!(opened, encoder)?;
+        let ((identity, stores, metadata_replica, preloads), encoder) = tokio::try_join!(opened, encoder)?;
         let Stores { host, store, local_replicas, metadata } = stores;
         Ok(Arc::new(Self {
             node_id: identity.node_id,
@@ -178,6 +179,7 @@ impl Node {
             comparisons: Mutex::default(),
             disk_nearly_full: Mutex::default(),
             store,
+            preloads,
             local_replicas,
             shards: RwLock::default(),
             _identity: identity,

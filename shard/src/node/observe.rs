@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Node, blocking, peers};
 use crate::group::{Barrier, Replica, Role};
-use crate::metadata::rules::NEWEST;
+use crate::metadata::feature_level::NEWEST;
 
 /// Time limit for a leader to confirm that it still leads. With a valid lease it knows at once.
 const LEASE_CHECK: Duration = Duration::from_millis(300);
@@ -41,7 +41,7 @@ impl Node {
         }
         let (node_id, group_ids_on_disk) = (self.node_id, self.local_replicas.groups());
         let disk_space_level = self.config.disk_space.assess().into();
-        ObserveNodeResponse { node_id, replicas, group_ids_on_disk, disk_space_level, rules: NEWEST }
+        ObserveNodeResponse { node_id, replicas, group_ids_on_disk, disk_space_level, feature_level: NEWEST }
     }
 
     /// The reports of those `nodes` that answer within `limit`, and with the expected id.

@@ -136,9 +136,9 @@ impl Driver {
                 s if s > AWAY_AFTER => Health::Away,
                 _ => Health::Up,
             };
-            let (disk_space, rules) = (report.disk_space_level(), report.rules);
+            let (disk_space, feature_level) = (report.disk_space_level(), report.feature_level);
             let groups_on_disk = report.group_ids_on_disk.into_iter().collect();
-            (id, NodeView { health, groups_on_disk, disk_space, rules })
+            (id, NodeView { health, groups_on_disk, disk_space, feature_level })
         };
         metadata.nodes.iter().map(|n| view(n.node_id)).collect()
     }

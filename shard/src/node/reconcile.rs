@@ -18,6 +18,11 @@ const TICK: Duration = Duration::from_millis(500);
 /// The first replica of a new group initialises it. If it does not, any replica does so after this time.
 const ANY_REPLICA_AFTER: Duration = Duration::from_secs(5);
 
+/// How many replicas start at once. Two threads read the checkpoint of each.
+pub(super) fn concurrent_starts() -> usize {
+    cores().div_ceil(2)
+}
+
 /// Follows the metadata as long as the node runs.
 pub(super) async fn follow(node: &Node) {
     let mut changes = node.metadata.watch();
@@ -34,8 +39,7 @@ pub(super) async fn follow(node: &Node) {
             run_replica(node, &metadata, group, seen)
         });
         let starts: Vec<_> = starts.collect();
-        // Two threads read the checkpoint of each.
-        stream::iter(starts).for_each_concurrent(cores().div_ceil(2), |start| start).await;
+        stream::iter(starts).for_each_concurrent(concurrent_starts(), |start| start).await;
         node.remove_unneeded_copies(&metadata).await;
         // A change that is missed here is noticed in the next round.
         let _ = tokio::time::timeout(TICK, changes.changed()).await;

@@ -56,7 +56,7 @@ pub(super) async fn drive(node: &Node) {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Side {
+pub(crate) enum MoveSide {
     Source,
     Target,
 }
@@ -64,7 +64,7 @@ pub(crate) enum Side {
 /// What to do next in a move.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum MoveAction {
-    Step(Side, SlotAction),
+    Step(MoveSide, SlotAction),
     /// Copy changes from this cursor on.
     Copy(SlotCursor),
     /// Give the slots to the target in the map. The target accepted them at this index.
@@ -103,21 +103,21 @@ pub(crate) fn next_action(
     let index = |report: &StepSlotsResponse| report.r#move.as_ref().map_or(0, |m| m.step_index);
     match (stage(moving.move_id, source, Gone), stage(moving.move_id, target, Owned)) {
         (None, _) if paused => MoveAction::Wait,
-        (None, _) => MoveAction::Step(Side::Source, SlotAction::Leave),
+        (None, _) => MoveAction::Step(MoveSide::Source, SlotAction::Leave),
         (Some(Leaving), _) if paused => MoveAction::Wait,
-        (Some(_), None) => MoveAction::Step(Side::Target, SlotAction::Arrive),
-        (Some(Leaving), Some(Arriving)) if caught_up => MoveAction::Step(Side::Source, SlotAction::Freeze),
+        (Some(_), None) => MoveAction::Step(MoveSide::Target, SlotAction::Arrive),
+        (Some(Leaving), Some(Arriving)) if caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
         (Some(Leaving), Some(Arriving)) => MoveAction::Copy(cursor),
         (Some(Frozen), Some(Arriving)) if cursor.until == 0 && cursor.index >= index(source) => {
-            MoveAction::Step(Side::Target, SlotAction::Accept)
+            MoveAction::Step(MoveSide::Target, SlotAction::Accept)
         }
         (Some(Frozen), Some(Arriving)) => MoveAction::Copy(cursor),
         (Some(Frozen), Some(Accepted)) if !moving.switched => MoveAction::Switch(index(target)),
-        (Some(Frozen), Some(Accepted)) => MoveAction::Step(Side::Source, SlotAction::Release),
-        (Some(Gone), Some(Accepted)) => MoveAction::Step(Side::Target, SlotAction::Open),
+        (Some(Frozen), Some(Accepted)) => MoveAction::Step(MoveSide::Source, SlotAction::Release),
+        (Some(Gone), Some(Accepted)) => MoveAction::Step(MoveSide::Target, SlotAction::Open),
         (Some(Gone), Some(Owned)) if source_finished => MoveAction::End,
         (Some(Gone), Some(Owned)) if paused => MoveAction::Wait,
-        (Some(Gone), Some(Owned)) if purged => MoveAction::Step(Side::Source, SlotAction::Forget),
+        (Some(Gone), Some(Owned)) if purged => MoveAction::Step(MoveSide::Source, SlotAction::Forget),
         (Some(Gone), Some(Owned)) => MoveAction::Purge,
         // No sequence of steps leads here, but two reports from different times can look like it.
         _ => MoveAction::Wait,
@@ -224,8 +224,8 @@ impl SlotMover {
                 let imported_index = source.r#move.as_ref().map_or(0, |m| m.step_index);
                 let step = StepSlots { move_id, action: action.into(), slots: moving.slots.clone(), imported_index };
                 let (client, before) = match side {
-                    Side::Source => (&mut self.source, source),
-                    Side::Target => (&mut self.target, target),
+                    MoveSide::Source => (&mut self.source, source),
+                    MoveSide::Target => (&mut self.target, target),
                 };
                 let (group, step_name) = (client.group, action.as_str_name());
                 if client.step(node, metadata, step).await? == before {
@@ -307,7 +307,7 @@ mod tests {
         let new = StepSlotsResponse { r#move: None, last_move_id: 6 };
         let moving = |switched| SlotMove { move_id: 7, switched, ..SlotMove::default() };
         let go = |switched, source: &_, target: &_| next_action(&moving(switched), false, false, false, source, target);
-        let (source, target) = (Side::Source, Side::Target);
+        let (source, target) = (MoveSide::Source, MoveSide::Target);
         assert_eq!(go(false, &new, &new), MoveAction::Step(source, SlotAction::Leave));
         assert_eq!(go(false, &at(Leaving, 9, 0), &new), MoveAction::Step(target, SlotAction::Arrive));
         let copy = |index| MoveAction::Copy(SlotCursor { index, ..SlotCursor::default() });

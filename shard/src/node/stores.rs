@@ -9,9 +9,11 @@ use omma_common::tls::Dialer;
 
 use super::identity::Identity;
 use super::local_replicas::LocalReplicas;
+use super::reconcile::concurrent_starts;
 use super::{NodeError, blocking, rejoin, repair};
 use crate::config::ShardConfig;
 use crate::group::{AddressBook, GroupHost, Replica};
+use crate::images::Preloads;
 use crate::metadata::MetadataStateMachine;
 use crate::store::Store;
 
@@ -32,7 +34,7 @@ pub(super) async fn open(
     addresses: &AddressBook,
     dialer: &Dialer,
     mut identity: Identity,
-) -> Result<(Identity, Stores, Replica), NodeError> {
+) -> Result<(Identity, Stores, Replica, Preloads), NodeError> {
     // On a full disk, the stores cannot be opened.
     while let Err(why) = config.disk_space.check_for_log() {
         let waits: Arc<dyn HealthSource> = Arc::new(config.disk_space.clone());
@@ -43,6 +45,7 @@ pub(super) async fn open(
     if let Some(reason) = rejoin::noted(&config.flags.data_dir) {
         identity = rejoin::begin(config, dialer, identity, reason).await?;
     }
+    let preloads = Preloads::begin(&config.flags.data_dir.join("state"), &config.images, concurrent_starts());
     let open = |id| {
         let (config, addresses, dialer) = (config.clone(), addresses.clone(), dialer.clone());
         blocking(move || -> Result<Stores, NodeError> {
@@ -61,6 +64,7 @@ pub(super) async fn open(
     let stores = match open(identity.node_id).await {
         Err(error) => match error.damage() {
             Some(reason) => {
+                preloads.discard().await;
                 identity = rejoin::begin(config, dialer, identity, reason).await?;
                 open(identity.node_id).await?
             }
@@ -71,7 +75,7 @@ pub(super) async fn open(
     addresses.set(identity.node_id, config.advertise.clone());
     // This reads the log for the first time, and may find damage that opening the store did not.
     match stores.host.start(METADATA_GROUP, Arc::new(stores.metadata.clone())).await {
-        Ok(metadata_replica) => Ok((identity, stores, metadata_replica)),
+        Ok(metadata_replica) => Ok((identity, stores, metadata_replica, preloads)),
         Err(error) => Err(repair::startup_error(&config.flags.data_dir, &stores, error).await),
     }
 }

@@ -19,8 +19,7 @@ class Consistency(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
 class Quantization(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     QUANTIZATION_UNSPECIFIED: _ClassVar[Quantization]
-    QUANTIZATION_F32: _ClassVar[Quantization]
-    QUANTIZATION_F16: _ClassVar[Quantization]
+    QUANTIZATION_I16: _ClassVar[Quantization]
     QUANTIZATION_I8: _ClassVar[Quantization]
 
 class PutEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
@@ -80,8 +79,7 @@ CONSISTENCY_LINEARIZABLE: Consistency
 CONSISTENCY_SESSION: Consistency
 CONSISTENCY_ANY: Consistency
 QUANTIZATION_UNSPECIFIED: Quantization
-QUANTIZATION_F32: Quantization
-QUANTIZATION_F16: Quantization
+QUANTIZATION_I16: Quantization
 QUANTIZATION_I8: Quantization
 PUT_EFFECT_UNSPECIFIED: PutEffect
 PUT_EFFECT_CREATED: PutEffect

@@ -151,7 +151,7 @@ class Client:
         - `picture_url`: where the original pictures are, such as `https://example.com/{id}`.
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on, and
           deleted soon after. Images without the attribute do not expire.
-        - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `f16`.
+        - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
 
         Without `create`, this makes no call: the first use raises NotFoundError if the collection does not exist. Raises
         InvalidArgumentError if an existing collection has another dimension.

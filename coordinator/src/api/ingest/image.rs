@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::sync::oneshot;
 use tonic::{Code, Status};
 
-use super::super::{images, request_id_or_new, validate};
+use super::super::{put, request_id_or_new, validate};
 use super::PreviousWrite;
 use crate::access::may_have_taken_effect;
 use crate::cluster_map::Collection;
@@ -95,7 +95,7 @@ pub(in crate::api) async fn put_into(
         let map = context.cluster().map().await?;
         validate::encodable("image.picture", collection, map.encoder_space.as_ref())?;
     }
-    images::put(context, collection, &[image], request_id).await
+    put::put(context, collection, &[image], request_id).await
 }
 
 #[cfg(test)]

@@ -9,10 +9,11 @@ use super::{AttributeIndex, export};
 /// # Panics
 /// If the index changes when it is exported and read again.
 pub fn attributes(bytes: &[u8]) {
-    let Ok(index) = AttributeIndex::restore(bytes, [4096]) else { return };
+    let Ok(mut index) = AttributeIndex::restore(bytes) else { return };
+    index.remove(4096);
     let index = RwLock::new(index);
     let first = export(&index, u64::MAX);
-    let again = AttributeIndex::restore(&first, []).unwrap_or_else(|e| panic!("{e}"));
+    let again = AttributeIndex::restore(&first[..]).unwrap_or_else(|e| panic!("{e}"));
     assert!(export(&RwLock::new(again), u64::MAX).len() == first.len(), "another length");
     let mut index = index.into_inner();
     if let Some(next) = index.last_key().map_or(Some(1), |last| last.checked_add(1)) {

@@ -76,7 +76,7 @@ fn measure_the_index() {
         let index_lock = RwLock::new(std::mem::take(&mut index));
         let bytes = timed("export", 1, || export(&index_lock, u64::MAX));
         println!("  exported: {:.0} bytes/record", bytes.len() as f64 / count as f64);
-        let mut index = timed("restore", 1, || AttributeIndex::restore(&bytes, []).unwrap());
+        let mut index = timed("restore", 1, || AttributeIndex::restore(&bytes[..]).unwrap());
         (0..=count / 2).for_each(|i| index.remove(i << 12));
         let index = RwLock::new(index);
         let (done, mut longest) = (AtomicBool::new(false), Duration::ZERO);

@@ -76,9 +76,11 @@ fn read_all(index: &RwLock<AttributeIndex>, watermark: u64) -> Option<StoredAttr
 }
 
 impl AttributeIndex {
-    /// Restores what [`export`] returned, without the records whose keys are in `removed`.
-    pub fn restore(bytes: &[u8], removed: impl IntoIterator<Item = u64>) -> Result<Self, StoredError> {
-        let stored = StoredAttributes::decode(bytes).map_err(damaged)?;
+    /// Restores what [`export`] returned.
+    pub fn restore(mut export: impl std::io::Read) -> Result<Self, StoredError> {
+        let mut bytes = Vec::new();
+        export.read_to_end(&mut bytes).map_err(damaged)?;
+        let stored = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
         if stored.format != FORMAT {
             return Err(damaged(format!("it has format {}; this version reads format {FORMAT}", stored.format)));
         }
@@ -94,7 +96,6 @@ impl AttributeIndex {
             let (name, field) = read_field(field, rows)?;
             index.fields.insert(name, field);
         }
-        removed.into_iter().for_each(|key| index.remove(key));
         Ok(index)
     }
 }

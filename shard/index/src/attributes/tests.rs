@@ -69,7 +69,8 @@ proptest! {
                     let bytes = export(&RwLock::new(std::mem::take(&mut index)), u64::MAX);
                     let gone: BTreeSet<u64> = records.keys().copied().filter(|_| rng.random_bool(0.1)).collect();
                     records.retain(|key, _| !gone.contains(key));
-                    index = AttributeIndex::restore(&bytes, gone).unwrap();
+                    index = AttributeIndex::restore(&bytes[..]).unwrap();
+                    gone.into_iter().for_each(|key| index.remove(key));
                 }
             }
             agrees(&index, &records, &mut rng)?;
@@ -170,7 +171,8 @@ fn a_compaction_keeps_concurrent_changes() {
 fn an_export_has_the_records_up_to_the_watermark() {
     let index = RwLock::new(numbered(100));
     index.write().remove(7);
-    let back = AttributeIndex::restore(&export(&index, 50), [9]).unwrap();
+    let mut back = AttributeIndex::restore(&export(&index, 50)[..]).unwrap();
+    back.remove(9);
     assert_eq!(selected(&back, &Filter::default()), (1..=50).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>());
     assert_eq!(selected(&back, &below(10)), [1, 2, 3, 4, 5, 6, 8]);
     assert_eq!(back.last_key(), Some(50));
@@ -183,10 +185,10 @@ proptest! {
         let mut bytes = export(&RwLock::new(numbered(300)), u64::MAX);
         let at = at.index(bytes.len());
         bytes[at] = byte;
-        if let Ok(index) = AttributeIndex::restore(&bytes, []) {
+        if let Ok(index) = AttributeIndex::restore(&bytes[..]) {
             selected(&index, &below(100));
         }
-        let _ = AttributeIndex::restore(&bytes[..cut.index(bytes.len())], []);
+        let _ = AttributeIndex::restore(&bytes[..cut.index(bytes.len())]);
     }
 }
 
@@ -195,7 +197,7 @@ fn an_index_without_ids_is_refused() {
     use omma_proto::internal::v1::StoredAttributes;
     use prost::Message;
     let stored = StoredAttributes { format: 1, key_steps: vec![4096, 1], ..StoredAttributes::default() };
-    assert!(AttributeIndex::restore(&stored.encode_to_vec(), []).is_err());
+    assert!(AttributeIndex::restore(&stored.encode_to_vec()[..]).is_err());
 }
 
 #[test]

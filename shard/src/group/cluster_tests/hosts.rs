@@ -46,7 +46,7 @@ async fn unknown_groups_and_malformed_messages_are_refused() {
         (vec![Message::Header(header.clone()), chunk.clone(), lies], tonic::Code::Internal),
     ] {
         let messages = messages.into_iter().map(|m| Ok(proto::InstallSnapshotRequest { message: Some(m) }));
-        let refused = host.handle_snapshot(futures::stream::iter(messages)).await.unwrap_err();
+        let refused = host.handle_snapshot(Box::pin(futures::stream::iter(messages))).await.unwrap_err();
         assert_eq!(refused.code(), code, "{refused}");
     }
     assert!(cluster.nodes[&1].state.commands().is_empty());

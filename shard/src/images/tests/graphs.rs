@@ -9,6 +9,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tempfile::TempDir;
 
+use super::super::replica_data::ReplicaData;
+use super::super::{ImagesConfig, Preloads};
 use super::{DIMENSION, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::StateMachine;
 use crate::images::{ImageState, checkpoint, keys, offline};
@@ -69,7 +71,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     expect_all(&state);
     drop(state);
 
-    checkpoint::corrupt(&dir.path().join("checkpoints/1.0"), UID);
+    checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     let state = open(&dir);
     until("the graph is built again", || (state.stats().unindexed, state.stats().graph) == (0, 3_999));
     expect_all(&state);
@@ -77,14 +79,41 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     drop(state);
 
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let numbers = 2_000 * DIMENSION as u64;
-    assert!(offline::read_checkpoints(&store, 1).unwrap() > 2 * numbers, "two bytes for each");
-    offline::remove_checkpoints(&store, 1).unwrap();
+    assert!(offline::read_checkpoints(&store, 1).unwrap() >= 2_000);
+    std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
     assert_eq!(offline::read_checkpoints(&store, 1).unwrap(), 0);
     drop(store);
     let state = open(&dir);
     expect_all(&state);
     until("the graph is built from nothing", || (state.stats().unindexed, state.stats().graph) == (0, 3_999));
+}
+
+#[tokio::test]
+async fn a_preloaded_checkpoint_is_used_if_it_fits() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = StdRng::seed_from_u64(seed());
+    let items: Vec<_> = (0..2_100).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
+    let state = open(&dir);
+    for (index, chunk) in (1..).zip(items.chunks(100)) {
+        apply(&state, index, put(chunk));
+    }
+    until("a checkpoint is written", || state.stats().checkpoint > 0);
+    apply(&state, 30, Command::Delete(DeleteRecords { ids: vec!["i0".into()], keys: vec![] }));
+    state.flush().unwrap();
+    drop(state);
+
+    let [i16, i8] = [Precision::I16, Precision::I8].map(|p| ImagesConfig { precision: Some(p), ..Default::default() });
+    let preload = async || Preloads::begin(dir.path(), &i16, 1).take(1).await;
+    let (fitting, other) = (preload().await, preload().await);
+    std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
+    for (config, preloaded, is_used) in [(&i8, other, false), (&i16, fitting, true)] {
+        let store = Store::open(dir.path(), 64 << 20).unwrap();
+        let data = ReplicaData::open(&store, 1, 0, config).unwrap().open_collections(preloaded).unwrap();
+        let collection = data.collections.live(UID).unwrap();
+        let stats = collection.index.stats();
+        assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));
+        assert_eq!((stats.graph + stats.unindexed - stats.removed, collection.attributes.read().len()), (2_099, 2_099));
+    }
 }
 
 /// A graph is not rebuilt for fewer removed images, so their tombstones stay.
@@ -125,8 +154,8 @@ fn deleted_images_leave_the_checkpoint() {
     until("the graph has all images", || state.stats().unindexed == 0);
     // The checkpoint has at least the first 2,000 images, so nothing that is left is newer.
     apply(&state, 40, delete(2_000..3_900));
-    let number = || state.data().collections.live(UID).unwrap().covered.lock().number;
-    until("a smaller checkpoint replaces it", || number() > 1);
+    let first = dir.path().join(format!("checkpoints/1.0/{UID:016x}.1"));
+    until("a smaller checkpoint replaces it", || !first.exists() && state.stats().checkpoint > 0);
     let state = reopen(state, &dir, &items, 2_000);
 
     apply(&state, 41, delete(0..2_000));

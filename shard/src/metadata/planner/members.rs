@@ -91,7 +91,7 @@ mod tests {
                         health: health(id),
                         groups_on_disk: BTreeSet::new(),
                         disk_space: DiskSpaceLevel::Ample,
-                        rules: 0,
+                        feature_level: 0,
                     },
                 )
             })

@@ -16,8 +16,8 @@ mod leadership;
 mod map_repair;
 mod members;
 mod move_step;
-mod rules_upgrade;
 mod spread;
+mod upgrade;
 
 #[cfg(test)]
 mod simulation;
@@ -29,7 +29,7 @@ use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
     AddGroup, BeginMove, BeginSlotMove, ChangeMembersRequest, DiskSpaceLevel, EndMove, Metadata, Node, PreferLeader,
-    RaiseRules, RemoveNode, ReplicaMove, RetireGroup, SetNodeState, SlotRange,
+    RaiseFeatureLevel, RemoveNode, ReplicaMove, RetireGroup, SetNodeState, SlotRange,
 };
 use omma_proto::v1::{MoveReason, NodeState};
 
@@ -60,8 +60,8 @@ pub(crate) struct NodeView {
     pub(crate) groups_on_disk: BTreeSet<GroupId>,
     /// Its free disk space, as it last reported.
     pub(crate) disk_space: DiskSpaceLevel,
-    /// The newest metadata rules that it knows, as it last reported; 0 if it never did.
-    pub(crate) rules: u32,
+    /// The highest feature level that it knows, as it last reported; 0 if it never did.
+    pub(crate) feature_level: u32,
 }
 
 /// A group, as its leader sees it.
@@ -132,8 +132,8 @@ pub(crate) enum Step {
     MoveSlots { from: GroupId, to: GroupId, slots: Vec<SlotRange> },
     /// Removes a group without slots.
     Retire { group: GroupId },
-    /// Raises the rules by which metadata commands are applied.
-    RaiseRules { rules: u32 },
+    /// Raises the cluster's feature level.
+    RaiseFeatureLevel { feature_level: u32 },
 }
 
 /// The next steps. Each group and each node is part of one step at most, so all steps can run at once.
@@ -158,7 +158,7 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
         steps.extend(spread::prefer(view).or_else(|| leadership::return_to_preferred(view)));
     }
     // This comes last, because it does not change the map's epoch.
-    steps.extend(rules_upgrade::next(view));
+    steps.extend(upgrade::next(view));
     steps
 }
 
@@ -241,7 +241,9 @@ impl Step {
             Self::Drained { node } => {
                 Command::SetNodeState(SetNodeState { node_id: node, state: NodeState::Drained.into() })
             }
-            Self::RaiseRules { rules } => Command::RaiseRules(RaiseRules { rules }),
+            Self::RaiseFeatureLevel { feature_level } => {
+                Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level })
+            }
             Self::Remove { node } => Command::RemoveNode(RemoveNode { node_id: node }),
             _ => return None,
         })

@@ -108,7 +108,7 @@ mod tests {
         };
         let up = |id| {
             let (groups_on_disk, disk_space) = (BTreeSet::new(), DiskSpaceLevel::Ample);
-            (id, NodeView { health: Health::Up, groups_on_disk, disk_space, rules: 0 })
+            (id, NodeView { health: Health::Up, groups_on_disk, disk_space, feature_level: 0 })
         };
         let nodes: BTreeMap<NodeId, NodeView> = (1..=4).map(up).collect();
         let groups = BTreeMap::from([(1, members.clone())]);

@@ -11,8 +11,8 @@ use rand::RngExt;
 use super::LOST_AFTER;
 use super::model::{GroupModel, SimNode};
 use super::world::World;
+use crate::metadata::feature_level::NEWEST;
 use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
-use crate::metadata::rules::NEWEST;
 
 /// Ticks with faults.
 const FAULT_TICKS: u32 = 150;
@@ -30,7 +30,7 @@ impl World {
             health: health(n),
             groups_on_disk: n.groups_on_disk.clone(),
             disk_space: n.disk_space,
-            rules: NEWEST,
+            feature_level: NEWEST,
         };
         let nodes = self.nodes.iter().map(|(id, n)| (*id, view(n))).collect();
         let up = self.up();

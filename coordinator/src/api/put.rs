@@ -1,4 +1,4 @@
-//! `ImageService`, and its puts: one internal call per shard group and part, all at once. Each call is repeated with
+//! Puts images: one internal call per shard group and part, all at once. Each call is repeated with
 //! the same request id until its outcome is known.
 
 use std::collections::BTreeMap;
@@ -12,66 +12,20 @@ use omma_common::retry::Backoff;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
-use omma_proto::v1::image_service_server::ImageService;
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{NewImage, PutResult};
 use prost::Message;
-use tonic::{Request, Streaming};
 
-use super::ingest::IngestStream;
-use super::{Api, RpcResult, delete, get, list, request_id_or_new, validate};
+use super::{request_id_or_new, validate};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::error::with_field_path;
-use crate::router::{CallKind, call_leader, outcome_unknown, slots_moved};
+use crate::router::{call_leader, outcome_unknown, slots_moved};
 
 /// Most images of one internal call.
 const MAX_CHUNK_IMAGES: usize = 256;
 /// Most bytes of one internal call: less than a message, which has other fields too. A single image may be larger.
 const MAX_CHUNK_BYTES: usize = 24 << 20;
-
-#[tonic::async_trait]
-impl ImageService for Api {
-    type IngestImagesStream = IngestStream;
-
-    async fn put_images(&self, request: Request<pb::PutImagesRequest>) -> RpcResult<pb::PutImagesResponse> {
-        self.unary_in_collection("PutImages", request, put_images).await
-    }
-
-    async fn ingest_images(&self, request: Request<Streaming<pb::IngestImagesRequest>>) -> RpcResult<IngestStream> {
-        super::ingest::open(self, request)
-    }
-
-    async fn get_image(&self, request: Request<pb::GetImageRequest>) -> RpcResult<pb::GetImageResponse> {
-        self.unary_in_collection("GetImage", request, get::get_image).await
-    }
-
-    async fn batch_get_images(
-        &self,
-        request: Request<pb::BatchGetImagesRequest>,
-    ) -> RpcResult<pb::BatchGetImagesResponse> {
-        self.unary_in_collection("BatchGetImages", request, get::batch_get_images).await
-    }
-
-    async fn delete_images(&self, request: Request<pb::DeleteImagesRequest>) -> RpcResult<pb::DeleteImagesResponse> {
-        self.unary_in_collection("DeleteImages", request, delete::delete_images).await
-    }
-
-    async fn list_images(&self, request: Request<pb::ListImagesRequest>) -> RpcResult<pb::ListImagesResponse> {
-        self.unary_in_collection("ListImages", request, list::list_images).await
-    }
-
-    async fn count_images(&self, request: Request<pb::CountImagesRequest>) -> RpcResult<pb::CountImagesResponse> {
-        self.unary_in_collection("CountImages", request, list::count_images).await
-    }
-
-    async fn delete_matching_images(
-        &self,
-        request: Request<pb::DeleteMatchingImagesRequest>,
-    ) -> RpcResult<pb::DeleteMatchingImagesResponse> {
-        self.unary_in_collection("DeleteMatchingImages", request, delete::delete_matching_images).await
-    }
-}
 
 pub(super) async fn put_images(
     context: Context,
@@ -111,16 +65,13 @@ pub(super) async fn put(
         let map = cluster.map().await?;
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
-            let request_id = part_id(request_id, chunk.part);
-            call_leader(cluster, chunk.group, CallKind::Write, deadline, move |node, map| {
-                let request = node::PutImagesRequest {
-                    target: Some(collection.target(chunk.group, map)),
-                    images: chunk.positions.iter().map(|position| images[*position].clone()).collect(),
-                    request_id: request_id.clone(),
-                    client: context.client.0,
-                };
-                async move { node.put_images(deadline, request).await }
-            })
+            let request = node::PutImagesRequest {
+                target: Some(collection.target(chunk.group)),
+                images: chunk.positions.iter().map(|position| images[*position].clone()).collect(),
+                request_id: part_id(request_id, chunk.part),
+                client: context.client.0,
+            };
+            call_leader(cluster, chunk.group, deadline, request)
         }))
         .await;
         epoch = map.epoch;

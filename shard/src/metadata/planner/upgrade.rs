@@ -1,19 +1,19 @@
-//! Raises the metadata rules once all nodes know newer ones.
+//! Raises the feature level once all nodes know a higher one.
 
 use omma_proto::internal::v1::Node;
 use omma_proto::v1::NodeState;
 
 use super::{ClusterView, Health, Step};
 
-/// Raises the rules to the newest that every node knows. Silent nodes count as old: they may return with an older version.
+/// Raises the level to the highest that every node knows. Silent nodes count as old: they may return with an older version.
 pub(super) fn next(view: &ClusterView) -> Option<Step> {
     let knows = |node: &Node| match view.nodes.get(&node.node_id) {
-        Some(known) if known.health == Health::Up => known.rules,
+        Some(known) if known.health == Health::Up => known.feature_level,
         _ => 0,
     };
     let present = view.metadata.nodes.iter().filter(|node| node.state() != NodeState::Replaced);
-    let rules = present.map(knows).min()?;
-    (rules > view.metadata.rules).then_some(Step::RaiseRules { rules })
+    let feature_level = present.map(knows).min()?;
+    (feature_level > view.metadata.feature_level).then_some(Step::RaiseFeatureLevel { feature_level })
 }
 
 #[cfg(test)]
@@ -26,23 +26,23 @@ mod tests {
     use crate::metadata::planner::NodeView;
 
     #[test]
-    fn rules_are_raised_to_what_every_node_knows() {
+    fn the_level_is_raised_to_what_every_node_knows() {
         let node = |node_id, state: NodeState| Node { node_id, state: state.into(), ..Node::default() };
         let active = NodeState::Active;
         let nodes = vec![node(1, active), node(2, active), node(3, NodeState::Drained), node(4, NodeState::Replaced)];
-        let metadata = Metadata { nodes, rules: 3, ..Metadata::default() };
+        let metadata = Metadata { nodes, feature_level: 3, ..Metadata::default() };
         let raised = |known: [(Health, u32); 3]| {
-            let view = |(health, rules)| NodeView {
+            let view = |(health, feature_level)| NodeView {
                 health,
                 groups_on_disk: BTreeSet::new(),
                 disk_space: DiskSpaceLevel::Ample,
-                rules,
+                feature_level,
             };
             let nodes: BTreeMap<_, _> = (1..).zip(known.map(view)).collect();
             next(&ClusterView { metadata: &metadata, nodes: &nodes, groups: &BTreeMap::new(), may_transfer: true })
         };
-        let up = |rules| (Health::Up, rules);
-        assert_eq!(raised([up(5), up(4), up(5)]), Some(Step::RaiseRules { rules: 4 }));
+        let up = |feature_level| (Health::Up, feature_level);
+        assert_eq!(raised([up(5), up(4), up(5)]), Some(Step::RaiseFeatureLevel { feature_level: 4 }));
         assert_eq!(raised([up(5), up(3), up(5)]), None);
         assert_eq!(raised([up(5), up(5), up(0)]), None, "an older version");
         assert_eq!(raised([up(5), up(5), (Health::Away, 5)]), None);
