@@ -42,6 +42,7 @@ mod panics;
 mod png;
 mod preprocess;
 mod preprocessor_config;
+mod priority;
 mod projection;
 mod raw;
 mod readout;

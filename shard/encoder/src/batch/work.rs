@@ -22,10 +22,13 @@ use crate::preprocess::Preprocessing;
 use crate::thumbnail::{self, thumbnail};
 use crate::wait_estimate::WaitEstimate;
 use crate::watchdog::{Watchdog, Worker};
-use crate::{EncoderConfig, named_colours};
+use crate::{EncoderConfig, named_colours, priority};
 
 /// How long a GPU worker waits for a full batch.
 const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);
+/// A picture that needs more memory is decoded at a lower priority. It occupies a core for so long that other clients'
+/// pictures would otherwise take more than three times as long (`docs/security.md`).
+const HUGE_PICTURE_BYTES: u64 = 96 << 20;
 
 /// State that the threads of both pools share.
 pub(super) struct Shared {
@@ -49,8 +52,15 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn decode_loop(&self) {
+        priority::repeat_on_new_threads(|| self.decode_pictures());
+    }
+
+    /// Decodes until the queue closes, or this thread is replaced or has lowered its priority. Returns whether another thread
+    /// must go on.
+    fn decode_pictures(&self) -> bool {
         let (worker, mut resizer) = (self.watchdog.worker(), Resizer::new());
         while !worker.is_replaced()
+            && !priority::is_lowered()
             && let Some((flow, undecoded)) = self.to_decode.pop(1, Duration::ZERO).and_then(|mut one| one.pop())
         {
             let Undecoded { picture, ticket, queued_at, _bytes } = undecoded;
@@ -84,6 +94,7 @@ impl Shared {
             // Only now: while a thread waits for room in `to_infer`, it counts as occupied by its client.
             self.to_decode.done(flow);
         }
+        priority::is_lowered() && !worker.is_replaced()
     }
 
     /// Answers pictures that exceed the decoding time limit, and replaces the threads that still decode them.
@@ -128,6 +139,9 @@ impl Shared {
                 // First, since it could otherwise wait for the memory that it holds itself.
                 drop(share.take());
                 share = Some(worker.pause(|| self.budget.take(bytes, deadline)).ok_or_else(late)?);
+                if bytes > HUGE_PICTURE_BYTES {
+                    priority::lower();
+                }
                 Ok(())
             },
         };
