@@ -4,7 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{alias, certs, cluster, collection, delete, get, index, keys, list, model, search, serve};
 use crate::exit::EXIT_CODES;
@@ -14,7 +16,7 @@ use crate::{backup, demo, eval};
 ///
 /// `omma serve` runs it on this machine; `omma demo` shows what a cluster can do.
 #[derive(Debug, Parser)]
-#[command(name = "omma", version, after_help = EXIT_CODES, mut_subcommands = without_client_flags)]
+#[command(name = "omma", version, after_help = EXIT_CODES, mut_subcommands = hide_client_flags)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -39,20 +41,36 @@ pub(crate) struct Global {
     /// Field names are those of the protocol. Node ids are strings, digests are hexadecimal, durations are in seconds.
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// Time limit of each request, including its retries.
+    /// Time limit of each request that this command sends, including its retries.
     #[arg(long, global = true, value_name = "DURATION", default_value = "30s", value_parser = parse_timeout)]
     pub(crate) timeout: Duration,
 }
 
-/// Hides and refuses the flags of clients in commands that run servers. A server that accepted `--api-key` would seem to be
-/// protected.
-fn without_client_flags(command: clap::Command) -> clap::Command {
-    if !["serve", "shard", "coordinator", "demo"].contains(&command.get_name()) {
-        return command;
+/// Commands that run servers, and the ids of the flags that are not for them.
+const SERVER_COMMANDS: [&str; 4] = ["serve", "shard", "coordinator", "demo"];
+const CLIENT_FLAGS: [&str; 3] = ["endpoint", "ca", "api_key"];
+
+impl Cli {
+    /// Parses a command line. Servers refuse the flags of clients: one that accepted `--api-key` would seem to be protected.
+    pub(crate) fn read<T: Into<OsString> + Clone>(arguments: impl IntoIterator<Item = T>) -> Result<Self, clap::Error> {
+        let matches = Self::command().try_get_matches_from(arguments)?;
+        if let Some((name, own)) = matches.subcommand().filter(|(name, _)| SERVER_COMMANDS.contains(name)) {
+            let is_given =
+                |id: &&str| [&matches, own].iter().any(|at| at.value_source(id) == Some(ValueSource::CommandLine));
+            if let Some(flag) = CLIENT_FLAGS.into_iter().find(is_given).map(|id| id.replace('_', "-")) {
+                let text = format!("--{flag} is for commands that call a running Omma: see `omma {name} --help`\n");
+                return Err(clap::Error::raw(ErrorKind::ArgumentConflict, text));
+            }
+        }
+        Self::from_arg_matches(&matches)
     }
-    let refuse = |_: &str| Err::<String, _>("this flag is for commands that call a running Omma");
-    let flags = [("endpoint", "endpoint"), ("ca", "ca"), ("api_key", "api-key")];
-    command.args(flags.map(|(id, flag)| clap::Arg::new(id).long(flag).hide(true).value_parser(refuse)))
+}
+
+/// Keeps the flags of clients out of the help of servers.
+fn hide_client_flags(command: clap::Command) -> clap::Command {
+    let hidden =
+        CLIENT_FLAGS.map(|id| clap::Arg::new(id).long(if id == "api_key" { "api-key" } else { id }).hide(true));
+    if SERVER_COMMANDS.contains(&command.get_name()) { command.args(hidden) } else { command }
 }
 
 #[derive(Debug, Subcommand)]
@@ -151,9 +169,13 @@ mod tests {
 
     #[test]
     fn servers_refuse_the_flags_of_clients() {
-        assert!(Cli::try_parse_from(["omma", "serve"]).is_ok());
-        let error = Cli::try_parse_from(["omma", "serve", "--api-key", "k"]).unwrap_err().to_string();
-        assert!(error.contains("for commands that call a running Omma"), "{error}");
+        assert!(Cli::read(["omma", "serve"]).is_ok() && Cli::read(["omma", "--api-key", "k", "status"]).is_ok());
+        for line in
+            ["serve --api-key k", "--api-key k serve", "--ca a.pem demo", "demo --ca a.pem", "--endpoint x serve"]
+        {
+            let error = Cli::read(["omma"].into_iter().chain(line.split(' '))).unwrap_err().to_string();
+            assert!(error.contains("for commands that call a running Omma"), "{line}: {error}");
+        }
         let help = Cli::try_parse_from(["omma", "serve", "--help"]).unwrap_err().to_string();
         assert!(help.contains("--api-keys") && !help.contains("--api-key "), "{help}");
     }

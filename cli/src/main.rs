@@ -23,10 +23,8 @@ mod text;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 fn main() -> ExitCode {
-    let cli = args::Cli::parse();
+    let cli = args::Cli::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
     let built = match cli.command {
         args::Command::Serve(_) | args::Command::Shard(_) => omma_shard::runtime(),
         _ => tokio::runtime::Builder::new_multi_thread().enable_all().build(),
