@@ -85,6 +85,8 @@ impl Drop for InFlight<'_> {
 pub(crate) enum CallKind {
     /// A read, which can be repeated freely.
     Read,
+    /// A read by id, which takes far less time than others.
+    Lookup,
     /// A write. It carries a request id, so that it can be repeated. If it ends without an answer, the error says that
     /// its outcome is unknown.
     Write,
@@ -134,7 +136,7 @@ requests! {
         Write delete_matching(DeleteMatchingRequest.target) -> DeleteMatchingResponse;
         Write import_records(ImportRecordsRequest.target) -> ImportRecordsResponse;
         Write drop_collection(DropCollectionRequest.target) -> DropCollectionResponse;
-        Read get_images(GetImagesRequest.target) -> GetImagesResponse;
+        Lookup get_images(GetImagesRequest.target) -> GetImagesResponse;
         Read search_group(SearchGroupRequest.target) -> SearchGroupResponse;
         Read list_group(ListGroupRequest.target) -> ListGroupResponse;
         Read count_group(CountGroupRequest.target) -> CountGroupResponse;
@@ -157,7 +159,8 @@ impl NodeClient {
             let mut counted = InFlight::enter(self);
             let transport = self.ready(deadline).await?;
             counted.begun = Some(Instant::now());
-            let answer = self.classified(deadline.run(R::RPC, R::send(deadline.request(request), transport)).await?);
+            let answer =
+                self.record_outcome(deadline.run(R::RPC, R::send(deadline.request(request), transport)).await?);
             counted.answered = !answer.as_ref().is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
             answer
         };
@@ -182,8 +185,8 @@ impl NodeClient {
 
     fn avoid(&self, time: Duration) {
         let until = Instant::now() + time;
-        let mut is_avoided = self.avoided_until.lock();
-        *is_avoided = Some(is_avoided.map_or(until, |already| already.max(until)));
+        let mut avoided_until = self.avoided_until.lock();
+        *avoided_until = Some(avoided_until.map_or(until, |already| already.max(until)));
     }
 
     /// Waits until the transport accepts a call.
@@ -203,7 +206,7 @@ impl NodeClient {
         }
     }
 
-    fn classified<T>(&self, answer: Result<T, Status>) -> Result<T, CallError> {
+    fn record_outcome<T>(&self, answer: Result<T, Status>) -> Result<T, CallError> {
         let classified = answer.map_err(|status| classify(&status, &self.address));
         match &classified {
             Err(e) if e.error.reason == Reason::NodeUnreachable => self.avoid(AVOID_AFTER_FAILURE),

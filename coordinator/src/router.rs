@@ -139,7 +139,7 @@ pub(crate) async fn call_leader<R: NodeRequest>(
                 // A silent leader delays a call by no more than an election.
                 Ok(client) => tokio::select! {
                     biased;
-                    answer = client.call(deadline, map.stamp(&request)) => answer,
+                    answer = client.call(deadline, map.for_attempt(&request)) => answer,
                     error = other_leader_elected(cluster, group, node, leader.term) => Err(error.into()),
                 },
                 Err(error) => Err(error.into()),

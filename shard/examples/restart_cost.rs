@@ -26,7 +26,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         std::fs::remove_dir_all(Path::new(folder).join("checkpoints"))?;
     } else {
         let begin = Instant::now();
-        let images = offline::read_checkpoints(&store, group)?;
+        let (images, _in_memory) = offline::read_checkpoints(&store, group)?;
+        if images == 0 {
+            return Err("the group has no usable checkpoint of this version".into());
+        }
         println!("reading the checkpoints of {images} images from sled into memory: {:.2?}", begin.elapsed());
     }
     let begin = Instant::now();

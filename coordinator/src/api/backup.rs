@@ -106,7 +106,7 @@ pub(super) async fn read(
     let client = context.cluster().nodes.get(map.address(node).ok_or_else(gone)?)?;
     let target = Some(collection.target(group));
     let request = node::ReadGroupBackupRequest { target, backup_id, after_key };
-    let page = client.call(context.deadline, map.stamp(&request)).await.map_err(|failed| failed.error)?;
+    let page = client.call(context.deadline, map.for_attempt(&request)).await.map_err(|failed| failed.error)?;
     let last = page.records.last().map(|r| r.key.to_string());
     let next_page_token = if page.done { String::new() } else { last.unwrap_or_default() };
     let images = page.records.into_iter().filter_map(|r| r.record).map(image).collect();

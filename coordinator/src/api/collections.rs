@@ -36,7 +36,7 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
         }
         MetadataRefusal::FeatureLevelTooLow => {
             let text =
-                "some shard nodes run a version without this: it works within seconds after the last one is upgraded";
+                "some shard nodes are too old for this call: it works within seconds after the last one is upgraded";
             (Reason::UpgradePending, text.to_owned())
         }
         MetadataRefusal::Invalid => {

@@ -31,7 +31,7 @@ impl Collection {
         self.entry.vector_space.as_ref().map_or("", |s| s.id.as_str())
     }
 
-    /// The target of a request to `group`. Each attempt adds what its map says: [`ClusterMap::stamp`].
+    /// The target of a request to `group`. Each attempt completes it: [`ClusterMap::for_attempt`].
     pub(crate) fn target(&self, group: GroupId) -> Target {
         Target {
             group_id: group,
@@ -42,7 +42,6 @@ impl Collection {
             cluster_id: self.cluster_id.clone(),
             without_thumbnails: self.entry.without_thumbnails,
             expiry_attribute: self.entry.expiry_attribute.clone(),
-            now: (!self.entry.expiry_attribute.is_empty()).then(|| SystemTime::now().into()),
             ..Target::default()
         }
     }
@@ -71,11 +70,12 @@ pub(crate) struct ClusterMap {
 }
 
 impl ClusterMap {
-    /// A copy of `request` whose target says which map it was sent by.
-    pub(crate) fn stamp<R: NodeRequest>(&self, request: &R) -> R {
+    /// A copy of `request` for one attempt: its target says which map it was sent by, and when.
+    pub(crate) fn for_attempt<R: NodeRequest>(&self, request: &R) -> R {
         let mut request = request.clone();
         if let Some(target) = request.target() {
             target.epoch = self.epoch;
+            target.now = (!target.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
             target.slots_index = self.groups.get(&target.group_id).map_or(0, |group| group.slots_index);
         }
         request

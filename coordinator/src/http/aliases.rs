@@ -24,13 +24,13 @@ pub(super) async fn list(call: Call) -> Answer {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Named {
+struct AliasBody {
     collection: Option<String>,
 }
 
 pub(super) async fn set(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
-        let collection = rest_request.json::<Named>()?.collection;
+        let collection = rest_request.json::<AliasBody>()?.collection;
         let collection = collection.ok_or_else(|| ApiError::field("collection", "is missing"))?;
         Ok(pb::SetAliasRequest { name: name_of(rest_request), collection })
     };

@@ -40,7 +40,7 @@ struct Lines {
 
 /// What is known of a line that is no image.
 #[derive(Default, Deserialize)]
-struct Named {
+struct LineId {
     id: String,
 }
 
@@ -102,7 +102,7 @@ impl Lines {
                 Err(error) => RestError::from(error).to_json(""),
             };
             // Fails if nobody reads the answers any more.
-            let Named { id } = serde_json::from_slice(&line).unwrap_or_default();
+            let LineId { id } = serde_json::from_slice(&line).unwrap_or_default();
             self.errors.send(json!({ "line": self.number, "id": id, "error": error })).await.ok()?;
         }
     }

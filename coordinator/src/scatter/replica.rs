@@ -9,7 +9,6 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::GetImagesRequest;
 use tokio::time::Instant;
 
 use super::hedge::HedgeDelay;
@@ -17,7 +16,7 @@ use super::retry_budget::RetryBudget;
 use crate::context::Coordinator;
 use crate::error::{CallError, RetryAction, group_removed};
 use crate::metrics::HEDGES;
-use crate::node_client::NodeRequest;
+use crate::node_client::{CallKind, NodeRequest};
 
 /// Sends `request` to a replica of `group`. If none can answer, tries all again while `budget` lasts. `request` must be a
 /// read, because it may be sent more than once.
@@ -28,8 +27,7 @@ pub(crate) async fn call_replica<R: NodeRequest>(
     request: R,
 ) -> Result<R::Response, ApiError> {
     let (cluster, deadline) = (&coordinator.cluster, budget.deadline);
-    let is_lookup = R::RPC == GetImagesRequest::RPC;
-    let hedge = if is_lookup { &coordinator.lookup_hedge } else { &coordinator.search_hedge };
+    let hedge = if R::KIND == CallKind::Lookup { &coordinator.lookup_hedge } else { &coordinator.search_hedge };
     let mut backoff = Backoff::in_cluster();
     let last = loop {
         let map = cluster.map().await?;
@@ -37,7 +35,7 @@ pub(crate) async fn call_replica<R: NodeRequest>(
             return Err(group_removed(group));
         }
         let (nodes, map, request) = (cluster.by_preference(&map, group), &map, &request);
-        let calls = nodes.iter().map(|node| node.call(deadline, map.stamp(request)));
+        let calls = nodes.iter().map(|node| node.call(deadline, map.for_attempt(request)));
         let last = match race(calls, deadline, hedge).await {
             Ok(answer) => return Ok(answer),
             // Every replica reports this, so the map is outdated.

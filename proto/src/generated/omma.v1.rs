@@ -366,7 +366,7 @@ pub enum Quantization {
     /// 2 bytes per dimension, as scaled 16-bit integers.
     I16 = 2,
     /// 1 byte per dimension: the least memory, but a search reads more embeddings. If hundreds of images are nearly
-    /// equally near to a query, like frames of a video, it finds fewer of the very best than I16.
+    /// equally near to a query, like frames of a film, it finds fewer of the very best than I16.
     I8 = 3,
 }
 impl Quantization {

@@ -48,7 +48,7 @@ impl ModelSource {
 
 /// The graph, for the runtime.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Graph {
+pub(super) enum OnnxGraph {
     /// Serialised ONNX.
     Bytes(&'static [u8]),
     /// A file, with optional weights beside it.
@@ -61,7 +61,7 @@ pub(super) struct Model {
     /// Name for messages and logs.
     pub name: String,
     /// The image tower.
-    pub graph: Graph,
+    pub graph: OnnxGraph,
     /// BLAKE3 over the graph and its external weights.
     pub digest: blake3::Hash,
     /// Preprocessing of the pictures.
@@ -89,7 +89,7 @@ impl Model {
     fn built_in(name: &str, projection: Option<Arc<Projection>>) -> Result<Self, ApiError> {
         Ok(Self {
             name: name.to_owned(),
-            graph: Graph::Bytes(BUILT_IN),
+            graph: OnnxGraph::Bytes(BUILT_IN),
             digest: blake3::hash(BUILT_IN),
             preprocessing: preprocessor_config::parse(BUILT_IN_CONFIG).map_err(|e| unusable_model(name, e))?,
             projection,
@@ -111,7 +111,7 @@ impl Model {
         Ok(Self {
             name: name.unwrap_or_else(|| directory.display().to_string()),
             digest: digest(&graph)?,
-            graph: Graph::File(graph),
+            graph: OnnxGraph::File(graph),
             preprocessing,
             projection: None,
             directory: Some(directory.to_owned()),

@@ -16,7 +16,7 @@ use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 use super::batch::Infer;
 use super::device::Device;
 use super::error::{Problem, no_encoder, unusable_model};
-use super::model::{Graph, Model};
+use super::model::{Model, OnnxGraph};
 use super::readout::{Output, PICTURE_NAMES, Readout};
 use super::runtime::Runtime;
 use crate::projection::Projection;
@@ -103,7 +103,7 @@ impl Infer for PictureSession {
 }
 
 /// Opens a session of `graph` on `device`. `model` is its name, for messages.
-pub(super) fn build(runtime: &Runtime, model: &str, graph: &Graph, device: Device) -> Result<Session, ApiError> {
+pub(super) fn build(runtime: &Runtime, model: &str, graph: &OnnxGraph, device: Device) -> Result<Session, ApiError> {
     let open = || -> ort::Result<Session> {
         // One thread per session and no spinning: several sessions run in parallel, and decoding needs cores too.
         let mut builder = Session::builder(&runtime.environment)?
@@ -115,8 +115,8 @@ pub(super) fn build(runtime: &Runtime, model: &str, graph: &Graph, device: Devic
             builder = builder.with_execution_providers([provider])?;
         }
         match graph {
-            Graph::Bytes(bytes) => builder.commit_from_memory(bytes),
-            Graph::File(path) => builder.commit_from_file(path),
+            OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes),
+            OnnxGraph::File(path) => builder.commit_from_file(path),
         }
     };
     open().map_err(|problem| match device {

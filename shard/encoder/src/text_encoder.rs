@@ -6,7 +6,7 @@ use omma_common::error::{ApiError, Reason};
 use super::device::Device;
 use super::error::no_encoder;
 use super::layout::TextFiles;
-use super::model::{Graph, Model};
+use super::model::{Model, OnnxGraph};
 use super::runtime::Runtime;
 use super::session::PictureSession;
 use super::text_tower::TextTower;
@@ -72,7 +72,7 @@ impl TextEncoder {
 fn files(model: &Model, pictures: &PictureSession) -> Option<TextFiles> {
     let directory = model.directory.as_deref()?;
     TextFiles::find(directory).or_else(|| match &model.graph {
-        Graph::File(graph) if !pictures.text_inputs.is_empty() => Some(TextFiles::beside(directory, graph.clone())),
+        OnnxGraph::File(graph) if !pictures.text_inputs.is_empty() => Some(TextFiles::beside(directory, graph.clone())),
         _ => None,
     })
 }

@@ -18,7 +18,7 @@ use tokio::sync::{Mutex, Semaphore};
 use super::device::Device;
 use super::error::{Problem, unreadable};
 use super::layout::TextFiles;
-use super::model::{self, Graph};
+use super::model::{self, OnnxGraph};
 use super::runtime::Runtime;
 use super::words::{MAX_TEXT_BYTES, nothing};
 use session::TextSession;
@@ -61,7 +61,7 @@ impl TextTower {
         })?;
         let tokenizer = std::fs::read(tokenizer).map_err(unreadable(tokenizer))?;
         let settings = TextSettings::read(&files.folders)?;
-        let session = super::session::build(runtime, "text tower", &Graph::File(files.graph.clone()), device)?;
+        let session = super::session::build(runtime, "text tower", &OnnxGraph::File(files.graph.clone()), device)?;
         let mut session = TextSession::new(session, settings.pooling, picture)?;
         let name = name(&files.graph, &tokenizer, &settings.canonical(session.length))?;
         let tokenizer = TextTokenizer::open(&tokenizer, settings, session.length)?;

@@ -6,11 +6,11 @@ use omma_common::topk::rank;
 use parking_lot::Mutex;
 
 use super::allow_list::{AllowList, SearchMethod, search_method};
+use super::beam_search::{Accept, BeamSearch, BestRows, Scored};
 use super::builder::{Builder, in_parallel};
 use super::graph::Graph;
 use super::quantize::Query;
 use super::rows::{Rows, View};
-use super::walk::{Accept, BeamSearch, BestRows, Scored};
 use super::{Candidate, IndexConfig, IndexError, activity};
 
 /// Rows that are inserted into the graph at once.

@@ -7,9 +7,9 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
 
+use super::beam_search::{BeamSearch, BestRows, Scored};
 use super::quantize::{Query, dot_of_rows};
 use super::rows::View;
-use super::walk::{BeamSearch, BestRows, Scored};
 
 /// Candidates of a quick search, which is enough to reach nearly every row.
 pub(super) const QUICK: usize = 24;

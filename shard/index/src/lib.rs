@@ -21,6 +21,7 @@ pub mod fuzzing;
 mod generation;
 mod graph;
 // `int8`, `memory` and `rows` use vector instructions, and memory that is read while other parts of it are written.
+mod beam_search;
 #[allow(unsafe_code)]
 mod int8;
 mod live;
@@ -29,7 +30,6 @@ mod memory;
 mod quantize;
 #[allow(unsafe_code)]
 mod rows;
-mod walk;
 
 #[cfg(test)]
 mod measure;

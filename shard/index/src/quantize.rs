@@ -3,10 +3,10 @@
 //! Each number is stored in 16 bits, scaled so that the largest one of its embedding just fits. High and low bytes are stored apart:
 //! searches choose rows by the high bytes alone, and rank the chosen ones by both.
 
+use super::beam_search::Scored;
 use super::dot;
 use super::int8::{self, dot_wide, dot_wide_each};
 use super::rows::Row;
-use super::walk::Scored;
 
 /// Largest stored number: a larger one would overflow when it is rounded to its high byte.
 const LARGEST: f32 = 32_639.0;

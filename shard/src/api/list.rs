@@ -7,7 +7,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
 
 use super::search::{GroupRead, ResponseBudget, barrier};
-use super::{ApiResult, Reserved, ShardApi, errors};
+use super::{ApiResult, BudgetedResult, ShardApi, errors};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
@@ -18,13 +18,21 @@ use crate::node::blocking;
 const MAX_DELETE_TIME: Duration = Duration::from_secs(2);
 
 impl ShardApi {
-    pub(super) async fn get(&self, mut request: GetImagesRequest, deadline: Deadline) -> Reserved<GetImagesResponse> {
+    pub(super) async fn get(
+        &self,
+        mut request: GetImagesRequest,
+        deadline: Deadline,
+    ) -> BudgetedResult<GetImagesResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
         let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.get(request)).await
     }
 
-    pub(super) async fn list(&self, mut request: ListGroupRequest, deadline: Deadline) -> Reserved<ListGroupResponse> {
+    pub(super) async fn list(
+        &self,
+        mut request: ListGroupRequest,
+        deadline: Deadline,
+    ) -> BudgetedResult<ListGroupResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
         let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.list(request)).await
@@ -69,7 +77,7 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    fn get(&self, request: GetImagesRequest) -> Reserved<GetImagesResponse> {
+    fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
         let are_still_served = self.state.serves(&request.ids)?;
         let expiry = Expiry::of(&self.target);
         let parts = ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail };
@@ -90,7 +98,7 @@ impl GroupRead {
         }
     }
 
-    fn list(&self, request: ListGroupRequest) -> Reserved<ListGroupResponse> {
+    fn list(&self, request: ListGroupRequest) -> BudgetedResult<ListGroupResponse> {
         let (filter, slots) = (self.without_expired(request.filter), slot_set(&request.slots));
         let options = ListOptions {
             filter: filter.as_ref(),

@@ -112,7 +112,7 @@ struct ShardApi {
 
 type ApiResult<T> = Result<T, ApiError>;
 /// A large answer, whose memory stays reserved until it is sent.
-type Reserved<T> = ApiResult<Response<T>>;
+type BudgetedResult<T> = ApiResult<Response<T>>;
 type RpcResult<T> = Result<Response<T>, Status>;
 
 /// Implements the service from a table: each RPC, and the method that serves it within the caller's deadline.

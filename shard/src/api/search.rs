@@ -16,7 +16,7 @@ use prost::Message;
 use tracing::Instrument;
 
 use super::write::{check_space, count_refusal};
-use super::{ApiResult, Reserved, ShardApi, errors};
+use super::{ApiResult, BudgetedResult, ShardApi, errors};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::recall::AnsweredQuery;
@@ -73,7 +73,7 @@ impl ShardApi {
         &self,
         mut request: SearchGroupRequest,
         deadline: Deadline,
-    ) -> Reserved<SearchGroupResponse> {
+    ) -> BudgetedResult<SearchGroupResponse> {
         let SearchGroupRequest { queries, k, filters, group_by, accuracy, .. } = &request;
         if queries.len() != k.len() {
             return Err(ApiError::field("k", "must be given for each query"));
@@ -120,7 +120,7 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    fn search(&self, mut request: SearchGroupRequest) -> Reserved<SearchGroupResponse> {
+    fn search(&self, mut request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.target.group_id)).entered();
         let slots = Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty());
         let (mut hits, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));

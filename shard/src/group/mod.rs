@@ -49,6 +49,6 @@ pub use host::GroupHost;
 pub(crate) use inbound::RaftApi;
 pub use peers::AddressBook;
 pub use proposals::Proposed;
-pub use replica::Replica;
+pub use replica::{CAUGHT_UP_LAG, Replica};
 pub use status::{GroupState, Role};
 pub use timings::RaftTimings;

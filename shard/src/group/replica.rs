@@ -26,7 +26,7 @@ use super::types::{Config, Raft};
 use crate::runtime::blocking;
 
 /// A replica that lacks at most this many entries has caught up: it gets and applies them within moments.
-pub(super) const CAUGHT_UP_LAG: u64 = 1_000;
+pub const CAUGHT_UP_LAG: u64 = 1_000;
 
 /// This node's replica of one group. Clones share it.
 #[derive(Clone)]

@@ -12,9 +12,10 @@ pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
     state_table(store, group, current_generation(store, group)?)
 }
 
-/// Reads the checkpoints of `group` into memory, as a start does. Returns the number of images in their graphs.
-pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<usize, StateError> {
+/// Reads the checkpoints of `group` into memory, as a start does. Returns the number of images in the usable ones,
+/// and what was read: freeing it takes time, too.
+pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<(usize, impl Sized + use<>), StateError> {
     let generation = current_generation(store, group)?;
     let found = preload::read(&checkpoints_of(store.path(), group, generation), generation, &ImagesConfig::default());
-    Ok(found.values().map(|collection| collection.covered.lock().count).sum())
+    Ok((found.values().map(|collection| collection.covered.lock().count).sum(), found))
 }

@@ -35,16 +35,12 @@ pub(super) async fn compare_replicas(node: &Node) {
     loop {
         tokio::time::sleep(COMPARE_INTERVAL).await;
         let replicas = node.replicas();
-        let led = |group: &GroupId| replicas.iter().any(|r| r.group() == *group && leads(r));
+        let led = |group: &GroupId| replicas.iter().any(|r| r.group() == *group && r.check_leader().is_ok());
         node.comparisons.lock().retain(|(group, _), _| led(group));
         for replica in &replicas {
             compare_group(node, replica).await;
         }
     }
-}
-
-fn leads(replica: &Replica) -> bool {
-    replica.status().role == Role::Leader
 }
 
 async fn compare_group(node: &Node, replica: &Replica) {
@@ -61,7 +57,7 @@ async fn compare_group(node: &Node, replica: &Replica) {
     }
     // This node's digests are read last, so that they more likely include the newest indexes of the others.
     let Some(ours) = node.digest_history(group).await else { return };
-    for (peer, theirs) in all.iter().filter(|_| leads(replica)) {
+    for (peer, theirs) in all.iter().filter(|_| state.role == Role::Leader) {
         if let Some((index, equal)) = compare(&ours, theirs) {
             record_comparison(node, group, *peer, index, equal);
         }

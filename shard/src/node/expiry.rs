@@ -25,7 +25,7 @@ pub(super) async fn delete_expired(node: &Node) {
     loop {
         tokio::time::sleep(TICK).await;
         let expiring = expiring_collections(&node.metadata.current());
-        for shard in &node.shards() {
+        for shard in node.shards().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
             for (uid, attribute) in &expiring {
                 let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
                 let (group, expiry) = (shard.replica.group(), Expiry { attribute: attribute.clone(), until });
@@ -50,9 +50,6 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
     let mut deleted = 0;
     for _ in 0..MAX_COMMANDS {
-        if shard.replica.status().role != Role::Leader {
-            break;
-        }
         let (state, expiry) = (shard.state.clone(), expiry.clone());
         let find = move || match state.has_expired(uid, &expiry) {
             true => state.matching(uid, &expiry.filter()),

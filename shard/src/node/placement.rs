@@ -20,7 +20,7 @@ use prost::Message;
 use tokio::time::Instant;
 
 use super::{Node, peers};
-use crate::group::{Barrier, Role};
+use crate::group::{Barrier, CAUGHT_UP_LAG, Role};
 use crate::metadata::groups::target_group_count;
 use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 
@@ -36,8 +36,6 @@ pub(super) const AWAY_AFTER: Duration = Duration::from_secs(4);
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// Shortest time between two transfers of leadership.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
-/// A member that has at most this many entries left to apply has caught up.
-const CAUGHT_UP_LAG: u64 = 1_000;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most changes of members at the same time.
 const MAX_CONCURRENT_CHANGES: usize = 8;
@@ -76,14 +74,8 @@ struct Driver {
 
 impl Driver {
     fn new() -> Self {
-        let started = Instant::now();
-        Self {
-            started,
-            observed_at: started,
-            heard: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            transferred_at: started,
-        }
+        let now = Instant::now();
+        Self { started: now, observed_at: now, heard: BTreeMap::new(), leaders: BTreeMap::new(), transferred_at: now }
     }
 
     /// Observes all nodes and runs the planned steps. Returns how long to wait.

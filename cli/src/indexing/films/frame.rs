@@ -60,7 +60,7 @@ impl RawFrame {
         }
     }
 
-    pub(super) fn look(&self) -> FrameSignature {
+    pub(super) fn signature(&self) -> FrameSignature {
         let (width, height) = (self.width as usize, self.height as usize);
         let mut sums = [([0u32; 3], 0u32); CELLS * CELLS];
         // Every second row and column is enough.
@@ -92,13 +92,13 @@ mod tests {
         spot[last..].fill(255);
         let all = [grey(100), grey(103), spot, b"P6\n40 20\n255\ncut off".to_vec()].concat();
         let mut from = all.as_slice();
-        let mut looks = Vec::new();
+        let mut signatures = Vec::new();
         while let Some(frame) = RawFrame::read(&mut from).await.unwrap() {
             assert!(frame.jpeg().unwrap().starts_with(b"\xFF\xD8"));
-            looks.push(frame.look());
+            signatures.push(frame.signature());
         }
-        assert_eq!(looks.len(), 3);
-        assert!(looks[0].is_like(&looks[1]) && !looks[0].is_like(&looks[2]));
+        assert_eq!(signatures.len(), 3);
+        assert!(signatures[0].is_like(&signatures[1]) && !signatures[0].is_like(&signatures[2]));
         assert!(RawFrame::read(&mut &b"P6\n99999 99999\n255\n"[..]).await.is_err());
         assert!(RawFrame::read(&mut &b"P5\n4 4\n255\n"[..]).await.is_err());
     }

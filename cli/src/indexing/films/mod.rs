@@ -85,7 +85,7 @@ pub(super) struct Film {
     process: Child,
     frames: BufReader<ChildStdout>,
     messages: Messages,
-    /// The last frame: its time and its look.
+    /// The last frame: its time and its signature.
     last: Option<(f64, FrameSignature)>,
 }
 
@@ -97,15 +97,15 @@ impl Film {
                 tenths(self.messages.times.recv().await.ok_or("ffmpeg does not say when its frames are shown")?);
             let last = self.last.take();
             let encode = move || {
-                let look = raw.look();
+                let signature = raw.signature();
                 match last {
-                    Some((before, old)) if before >= second || old.is_like(&look) => Ok((before, old, None)),
-                    _ => raw.jpeg().map(|jpeg| (second, look, Some(jpeg))),
+                    Some((before, old)) if before >= second || old.is_like(&signature) => Ok((before, old, None)),
+                    _ => raw.jpeg().map(|jpeg| (second, signature, Some(jpeg))),
                 }
             };
             let encoded = tokio::task::spawn_blocking(encode).await.map_err(|_| "a frame could not be encoded")?;
-            let (second, look, jpeg) = encoded?;
-            self.last = Some((second, look));
+            let (second, signature, jpeg) = encoded?;
+            self.last = Some((second, signature));
             if let Some(jpeg) = jpeg {
                 return Ok(Some(Frame { second, jpeg }));
             }

@@ -111,7 +111,7 @@ def same_padding(size, kernel, stride):
     return out, [total // 2, total // 2, total - total // 2, total - total // 2]
 
 
-class Graph:
+class OnnxGraph:
     """An ONNX graph that grows from front to back."""
 
     def __init__(self, weights):
@@ -147,7 +147,7 @@ class Graph:
 
 
 def build(weights):
-    graph = Graph(weights)
+    graph = OnnxGraph(weights)
     x, size = graph.conv("pixel_values", SIZE, "_conv_stem", "_bn0", stride=2)
     index = 0
     for repeats, _, first_stride, expansion, channels_in, channels_out in STAGES:

@@ -79,9 +79,9 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     drop(state);
 
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    assert!(offline::read_checkpoints(&store, 1).unwrap() >= 2_000);
+    assert!(offline::read_checkpoints(&store, 1).unwrap().0 >= 2_000);
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
-    assert_eq!(offline::read_checkpoints(&store, 1).unwrap(), 0);
+    assert_eq!(offline::read_checkpoints(&store, 1).unwrap().0, 0);
     drop(store);
     let state = open(&dir);
     expect_all(&state);
