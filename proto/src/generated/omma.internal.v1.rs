@@ -49,6 +49,9 @@ pub struct Metadata {
     /// Ordered by name.
     #[prost(message, repeated, tag = "17")]
     pub aliases: ::prost::alloc::vec::Vec<super::super::v1::Alias>,
+    /// The latest requests of clients that had an effect, the oldest first. Coordinators do not get them.
+    #[prost(message, repeated, tag = "18")]
+    pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
 }
 impl ::prost::Name for Metadata {
     const NAME: &'static str = "Metadata";
@@ -58,6 +61,46 @@ impl ::prost::Name for Metadata {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.Metadata".into()
+    }
+}
+/// Identifies the request of a client, so that a retry is recognised.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestIdentity {
+    /// Hash of the caller's name. Each caller has its own request ids.
+    #[prost(fixed64, tag = "1")]
+    pub caller: u64,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Hash of the whole request: 16 bytes.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub fingerprint: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for RequestIdentity {
+    const NAME: &'static str = "RequestIdentity";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RequestIdentity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RequestIdentity".into()
+    }
+}
+/// What a retry needs for the answer of the first call.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RememberedRequest {
+    #[prost(message, optional, tag = "1")]
+    pub command: ::core::option::Option<MetadataCommand>,
+    #[prost(message, optional, tag = "2")]
+    pub collection: ::core::option::Option<super::super::v1::Collection>,
+}
+impl ::prost::Name for RememberedRequest {
+    const NAME: &'static str = "RememberedRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RememberedRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RememberedRequest".into()
     }
 }
 /// A shard node.
@@ -206,9 +249,12 @@ impl ::prost::Name for CollectionEntry {
 /// A replicated change of the metadata.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetadataCommand {
+    /// Set if the command is a client's request. Ignored below feature level 3.
+    #[prost(message, optional, tag = "100")]
+    pub request: ::core::option::Option<RequestIdentity>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -258,6 +304,8 @@ pub mod metadata_command {
         DeleteAlias(super::DeleteAlias),
         #[prost(message, tag = "21")]
         UpdateCollection(super::UpdateCollection),
+        #[prost(message, tag = "22")]
+        NoteDeletion(super::NoteDeletion),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -399,6 +447,28 @@ impl ::prost::Name for DeleteAlias {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.DeleteAlias".into()
+    }
+}
+/// Has no effect but that its request is remembered: a deletion by filter, which has many commands in the shard groups. It
+/// is sent before the deletion, and again with the counts. Refused below feature level 3.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteDeletion {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    /// Absent until the deletion has finished.
+    #[prost(uint64, optional, tag = "2")]
+    pub deleted_count: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "3")]
+    pub remaining_count: u64,
+}
+impl ::prost::Name for NoteDeletion {
+    const NAME: &'static str = "NoteDeletion";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.NoteDeletion".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.NoteDeletion".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -676,11 +746,14 @@ impl ::prost::Name for RaiseFeatureLevel {
     }
 }
 /// Result of a metadata command.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetadataOutcome {
     /// Metadata version after the command.
     #[prost(uint64, tag = "3")]
     pub version: u64,
+    /// Set if the request is a retry, which had no effect: the command of the first call.
+    #[prost(message, optional, tag = "4")]
+    pub first_command: ::core::option::Option<MetadataCommand>,
     #[prost(oneof = "metadata_outcome::Outcome", tags = "1, 2")]
     pub outcome: ::core::option::Option<metadata_outcome::Outcome>,
 }
@@ -731,6 +804,8 @@ pub enum MetadataRefusal {
     HasAlias = 15,
     AliasNotFound = 16,
     TooManyAliases = 17,
+    /// Another request had the same request id.
+    RequestIdReused = 18,
 }
 impl MetadataRefusal {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -757,6 +832,7 @@ impl MetadataRefusal {
             Self::HasAlias => "METADATA_REFUSAL_HAS_ALIAS",
             Self::AliasNotFound => "METADATA_REFUSAL_ALIAS_NOT_FOUND",
             Self::TooManyAliases => "METADATA_REFUSAL_TOO_MANY_ALIASES",
+            Self::RequestIdReused => "METADATA_REFUSAL_REQUEST_ID_REUSED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -780,6 +856,7 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_HAS_ALIAS" => Some(Self::HasAlias),
             "METADATA_REFUSAL_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
             "METADATA_REFUSAL_TOO_MANY_ALIASES" => Some(Self::TooManyAliases),
+            "METADATA_REFUSAL_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
             _ => None,
         }
     }
@@ -869,6 +946,9 @@ pub struct StoredOutcome {
     /// Not 0 if this came with a move of slots: its position in the import at the log index.
     #[prost(uint32, tag = "7")]
     pub position: u32,
+    /// See Target.request_scope.
+    #[prost(fixed64, tag = "8")]
+    pub request_scope: u64,
 }
 impl ::prost::Name for StoredOutcome {
     const NAME: &'static str = "StoredOutcome";
@@ -1312,6 +1392,9 @@ pub struct ImageCommand {
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
+    /// See Target.request_scope. 0 until the cluster has feature level 3.
+    #[prost(fixed64, tag = "100")]
+    pub request_scope: u64,
     #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub command: ::core::option::Option<image_command::Command>,
 }
@@ -3790,6 +3873,10 @@ pub struct Target {
     pub expiry_attribute: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "11")]
     pub now: ::core::option::Option<::prost_types::Timestamp>,
+    /// Request ids are unique within this: a hash of the caller and of the name that it gave the collection, so that a retry is
+    /// recognised after an alias was switched. 0: within the collection.
+    #[prost(fixed64, tag = "12")]
+    pub request_scope: u64,
 }
 impl ::prost::Name for Target {
     const NAME: &'static str = "Target";
@@ -4248,6 +4335,9 @@ pub struct DeleteMatchingRequest {
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(fixed64, tag = "3")]
     pub client: u64,
+    /// Deletes nothing: only returns an applied index that covers all earlier deletions.
+    #[prost(bool, tag = "4")]
+    pub dry_run: bool,
 }
 impl ::prost::Name for DeleteMatchingRequest {
     const NAME: &'static str = "DeleteMatchingRequest";
@@ -4640,7 +4730,7 @@ impl ::prost::Name for ProposeMetadataRequest {
         "/omma.internal.v1.ProposeMetadataRequest".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProposeMetadataResponse {
     #[prost(message, optional, tag = "1")]
     pub outcome: ::core::option::Option<MetadataOutcome>,

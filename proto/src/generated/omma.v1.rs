@@ -25,7 +25,7 @@ pub struct Collection {
     #[prost(string, tag = "8")]
     pub picture_url: ::prost::alloc::string::String,
     /// Images expire at the time in this attribute: they are no longer found from then on, and deleted soon after. Images
-    /// without the attribute, or with another type, do not expire. Empty: no image expires.
+    /// without the attribute, or with another type, do not expire. At most 256 bytes. Empty: no image expires.
     #[prost(string, tag = "9")]
     pub expiry_attribute: ::prost::alloc::string::String,
     /// Changes with every image that is added, changed or deleted: if it is the same as before, so are all images. Only
@@ -75,7 +75,9 @@ pub struct CreateCollectionRequest {
     /// pictures.
     #[prost(message, optional, tag = "2")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// A UUID. A retry with the same request id gets the answer of the first call.
+    /// A UUID. A retry with the same request id and the same credentials has no second effect, and gets the answer of the
+    /// first call. Another request with the same id is refused. The cluster remembers the latest 1000 such changes of
+    /// collections, aliases and nodes; those of the busiest caller are forgotten first.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
     /// Cannot be changed later.
@@ -186,6 +188,9 @@ impl ::prost::Name for ListCollectionsResponse {
 pub struct DeleteCollectionRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DeleteCollectionRequest {
     const NAME: &'static str = "DeleteCollectionRequest";
@@ -219,6 +224,9 @@ pub struct UpdateCollectionRequest {
     /// See CreateCollectionRequest.picture_url. Absent: unchanged.
     #[prost(string, optional, tag = "3")]
     pub picture_url: ::core::option::Option<::prost::alloc::string::String>,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -272,6 +280,9 @@ pub struct SetAliasRequest {
     /// The collection's own name, not another alias.
     #[prost(string, tag = "2")]
     pub collection: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for SetAliasRequest {
     const NAME: &'static str = "SetAliasRequest";
@@ -333,6 +344,9 @@ impl ::prost::Name for ListAliasesResponse {
 pub struct DeleteAliasRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DeleteAliasRequest {
     const NAME: &'static str = "DeleteAliasRequest";
@@ -1266,6 +1280,9 @@ pub struct DrainNodeRequest {
     /// The node's id in decimal, or its address.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DrainNodeRequest {
     const NAME: &'static str = "DrainNodeRequest";
@@ -1297,6 +1314,9 @@ pub struct UndrainNodeRequest {
     /// The node's id in decimal, or its address.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for UndrainNodeRequest {
     const NAME: &'static str = "UndrainNodeRequest";
@@ -1328,6 +1348,9 @@ pub struct RemoveNodeRequest {
     /// The node's id in decimal, or its address.
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for RemoveNodeRequest {
     const NAME: &'static str = "RemoveNodeRequest";
@@ -1354,8 +1377,12 @@ impl ::prost::Name for RemoveNodeResponse {
         "/omma.v1.RemoveNodeResponse".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PauseMovesRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseMovesRequest {
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
 impl ::prost::Name for PauseMovesRequest {
     const NAME: &'static str = "PauseMovesRequest";
     const PACKAGE: &'static str = "omma.v1";
@@ -1378,8 +1405,12 @@ impl ::prost::Name for PauseMovesResponse {
         "/omma.v1.PauseMovesResponse".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ResumeMovesRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeMovesRequest {
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
 impl ::prost::Name for ResumeMovesRequest {
     const NAME: &'static str = "ResumeMovesRequest";
     const PACKAGE: &'static str = "omma.v1";
@@ -1402,11 +1433,14 @@ impl ::prost::Name for ResumeMovesResponse {
         "/omma.v1.ResumeMovesResponse".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetGroupCountRequest {
     /// 1 to 4096.
     #[prost(uint32, tag = "1")]
     pub group_count: u32,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for SetGroupCountRequest {
     const NAME: &'static str = "SetGroupCountRequest";
@@ -3180,7 +3214,7 @@ pub struct NewImage {
     /// See Image.id.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// At most 64 attributes, 64 KiB in total. They replace all previous ones.
+    /// At most 64 attributes with names of up to 256 bytes, 64 KiB in total. They replace all previous ones.
     #[prost(btree_map = "string, message", tag = "4")]
     pub attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -3244,8 +3278,9 @@ pub struct PutImagesRequest {
     /// 1 to 256 images with different ids.
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<NewImage>,
-    /// A UUID. A retry with the same request id has no second effect and gets the answer of the first call. Another
-    /// request with the same id is refused. The cluster remembers a request for at least ten minutes (the shard nodes'
+    /// A UUID. A retry with the same request id and the same credentials has no second effect and gets the answer of the
+    /// first call, even if the alias has been switched since. Another request with the same id is refused, and so is a retry
+    /// after the collection was deleted. The cluster remembers a request for at least ten minutes (the shard nodes'
     /// `--retry-window`), whatever the load. A later retry counts as a new request.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
@@ -3280,7 +3315,8 @@ impl ::prost::Name for PutImagesResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IngestImagesRequest {
-    /// Required in the first message; later ones may leave it out.
+    /// Required in the first message; later ones may leave it out. If it is an alias, the stream keeps the collection that
+    /// had the alias at the beginning.
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
     /// Chosen by the caller. The answer has the same number.
@@ -3291,6 +3327,10 @@ pub struct IngestImagesRequest {
     /// See PutImagesRequest.request_id. Covers this image only.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
+    /// Keeps an operation of several calls in one collection: set it to the collection_uid of the first answer. The call is
+    /// then about that collection, whichever one has the name or alias by now; NOT_FOUND if it was deleted. 0: by name.
+    #[prost(uint64, tag = "5")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for IngestImagesRequest {
     const NAME: &'static str = "IngestImagesRequest";
@@ -3311,6 +3351,9 @@ pub struct IngestImagesResponse {
     pub result: ::core::option::Option<PutResult>,
     #[prost(message, optional, tag = "3")]
     pub session_token: ::core::option::Option<SessionToken>,
+    /// Collection.uid of the collection that was written to; 0 if the write did not get that far.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for IngestImagesResponse {
     const NAME: &'static str = "IngestImagesResponse";
@@ -3377,6 +3420,9 @@ pub struct BatchGetImagesRequest {
     pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
     #[prost(bool, tag = "6")]
     pub include_thumbnail: bool,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "7")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for BatchGetImagesRequest {
     const NAME: &'static str = "BatchGetImagesRequest";
@@ -3393,6 +3439,9 @@ pub struct BatchGetImagesResponse {
     /// In the order of the request, without those that do not exist.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<Image>,
+    /// Collection.uid of the collection that the call was about.
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for BatchGetImagesResponse {
     const NAME: &'static str = "BatchGetImagesResponse";
@@ -3414,6 +3463,9 @@ pub struct DeleteImagesRequest {
     /// See PutImagesRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for DeleteImagesRequest {
     const NAME: &'static str = "DeleteImagesRequest";
@@ -3432,6 +3484,9 @@ pub struct DeleteImagesResponse {
     pub deleted_count: u32,
     #[prost(message, optional, tag = "2")]
     pub session_token: ::core::option::Option<SessionToken>,
+    /// Collection.uid of the collection that the call was about.
+    #[prost(uint64, tag = "3")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for DeleteImagesResponse {
     const NAME: &'static str = "DeleteImagesResponse";
@@ -3617,6 +3672,13 @@ pub struct DeleteMatchingImagesRequest {
     /// nothing remains.
     #[prost(bool, tag = "3")]
     pub allow_unknown_attributes: bool,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+    /// See CreateCollectionRequest.request_id. A retry deletes nothing: if the first call did not finish, it only counts the
+    /// images that remain. To go on deleting, call with a new request id, or with none.
+    #[prost(string, tag = "5")]
+    pub request_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for DeleteMatchingImagesRequest {
     const NAME: &'static str = "DeleteMatchingImagesRequest";
@@ -3632,11 +3694,14 @@ impl ::prost::Name for DeleteMatchingImagesRequest {
 pub struct DeleteMatchingImagesResponse {
     #[prost(uint64, tag = "1")]
     pub deleted_count: u64,
-    /// Number of images that still satisfy the filter. If it is not 0, call again.
+    /// Number of images that still satisfy the filter. If it is not 0, call again with collection_uid.
     #[prost(uint64, tag = "2")]
     pub remaining_count: u64,
     #[prost(message, optional, tag = "3")]
     pub session_token: ::core::option::Option<SessionToken>,
+    /// Collection.uid of the collection that the call was about.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for DeleteMatchingImagesResponse {
     const NAME: &'static str = "DeleteMatchingImagesResponse";

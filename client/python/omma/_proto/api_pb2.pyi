@@ -348,24 +348,28 @@ class ListCollectionsResponse(_message.Message):
     def __init__(self, collections: _Optional[_Iterable[_Union[Collection, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class DeleteCollectionRequest(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "request_id")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, name: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteCollectionResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("name", "expiry_attribute", "picture_url")
+    __slots__ = ("name", "expiry_attribute", "picture_url", "request_id")
     NAME_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     name: str
     expiry_attribute: str
     picture_url: str
-    def __init__(self, name: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, name: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -382,12 +386,14 @@ class Alias(_message.Message):
     def __init__(self, name: _Optional[str] = ..., collection: _Optional[str] = ...) -> None: ...
 
 class SetAliasRequest(_message.Message):
-    __slots__ = ("name", "collection")
+    __slots__ = ("name", "collection", "request_id")
     NAME_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     name: str
     collection: str
-    def __init__(self, name: _Optional[str] = ..., collection: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, name: _Optional[str] = ..., collection: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class SetAliasResponse(_message.Message):
     __slots__ = ("alias", "previous_collection")
@@ -408,10 +414,12 @@ class ListAliasesResponse(_message.Message):
     def __init__(self, aliases: _Optional[_Iterable[_Union[Alias, _Mapping]]] = ...) -> None: ...
 
 class DeleteAliasRequest(_message.Message):
-    __slots__ = ("name",)
+    __slots__ = ("name", "request_id")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, name: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteAliasResponse(_message.Message):
     __slots__ = ()
@@ -467,26 +475,30 @@ class PutImagesResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[PutResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class IngestImagesRequest(_message.Message):
-    __slots__ = ("collection", "sequence", "image", "request_id")
+    __slots__ = ("collection", "sequence", "image", "request_id", "collection_uid")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     IMAGE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     sequence: int
     image: NewImage
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., sequence: _Optional[int] = ..., image: _Optional[_Union[NewImage, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, collection: _Optional[str] = ..., sequence: _Optional[int] = ..., image: _Optional[_Union[NewImage, _Mapping]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class IngestImagesResponse(_message.Message):
-    __slots__ = ("sequence", "result", "session_token")
+    __slots__ = ("sequence", "result", "session_token", "collection_uid")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     result: PutResult
     session_token: SessionToken
-    def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[PutResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[PutResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class GetImageRequest(_message.Message):
     __slots__ = ("collection", "id", "include_embedding", "consistency", "session_tokens", "include_thumbnail")
@@ -511,44 +523,52 @@ class GetImageResponse(_message.Message):
     def __init__(self, image: _Optional[_Union[Image, _Mapping]] = ...) -> None: ...
 
 class BatchGetImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "include_embedding", "consistency", "session_tokens", "include_thumbnail")
+    __slots__ = ("collection", "ids", "include_embedding", "consistency", "session_tokens", "include_thumbnail", "collection_uid")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     include_embedding: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_thumbnail: bool
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embedding: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embedding: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class BatchGetImagesResponse(_message.Message):
-    __slots__ = ("images",)
+    __slots__ = ("images", "collection_uid")
     IMAGES_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     images: _containers.RepeatedCompositeFieldContainer[Image]
-    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class DeleteImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "request_id")
+    __slots__ = ("collection", "ids", "request_id", "collection_uid")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class DeleteImagesResponse(_message.Message):
-    __slots__ = ("deleted_count", "session_token")
+    __slots__ = ("deleted_count", "session_token", "collection_uid")
     DELETED_COUNT_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     deleted_count: int
     session_token: SessionToken
-    def __init__(self, deleted_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, deleted_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class ListImagesRequest(_message.Message):
     __slots__ = ("collection", "filter", "id_prefix", "order", "page_size", "page_token", "include_embedding", "include_thumbnail", "consistency", "session_tokens")
@@ -635,24 +655,30 @@ class ValueCount(_message.Message):
     def __init__(self, value: _Optional[_Union[AttributeValue, _Mapping]] = ..., image_count: _Optional[int] = ...) -> None: ...
 
 class DeleteMatchingImagesRequest(_message.Message):
-    __slots__ = ("collection", "filter", "allow_unknown_attributes")
+    __slots__ = ("collection", "filter", "allow_unknown_attributes", "collection_uid", "request_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     ALLOW_UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     filter: Filter
     allow_unknown_attributes: bool
-    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., allow_unknown_attributes: bool = ...) -> None: ...
+    collection_uid: int
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., allow_unknown_attributes: bool = ..., collection_uid: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteMatchingImagesResponse(_message.Message):
-    __slots__ = ("deleted_count", "remaining_count", "session_token")
+    __slots__ = ("deleted_count", "remaining_count", "session_token", "collection_uid")
     DELETED_COUNT_FIELD_NUMBER: _ClassVar[int]
     REMAINING_COUNT_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     deleted_count: int
     remaining_count: int
     session_token: SessionToken
-    def __init__(self, deleted_count: _Optional[int] = ..., remaining_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    collection_uid: int
+    def __init__(self, deleted_count: _Optional[int] = ..., remaining_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class Query(_message.Message):
     __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy")
@@ -800,10 +826,12 @@ class BatchSearchResult(_message.Message):
     def __init__(self, response: _Optional[_Union[SearchResponse, _Mapping]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
 
 class DrainNodeRequest(_message.Message):
-    __slots__ = ("node",)
+    __slots__ = ("node", "request_id")
     NODE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     node: str
-    def __init__(self, node: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, node: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DrainNodeResponse(_message.Message):
     __slots__ = ("node_id",)
@@ -812,10 +840,12 @@ class DrainNodeResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ...) -> None: ...
 
 class UndrainNodeRequest(_message.Message):
-    __slots__ = ("node",)
+    __slots__ = ("node", "request_id")
     NODE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     node: str
-    def __init__(self, node: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, node: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class UndrainNodeResponse(_message.Message):
     __slots__ = ("node_id",)
@@ -824,10 +854,12 @@ class UndrainNodeResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ...) -> None: ...
 
 class RemoveNodeRequest(_message.Message):
-    __slots__ = ("node",)
+    __slots__ = ("node", "request_id")
     NODE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     node: str
-    def __init__(self, node: _Optional[str] = ...) -> None: ...
+    request_id: str
+    def __init__(self, node: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class RemoveNodeResponse(_message.Message):
     __slots__ = ("node_id",)
@@ -836,26 +868,32 @@ class RemoveNodeResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ...) -> None: ...
 
 class PauseMovesRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("request_id",)
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    request_id: str
+    def __init__(self, request_id: _Optional[str] = ...) -> None: ...
 
 class PauseMovesResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class ResumeMovesRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("request_id",)
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    request_id: str
+    def __init__(self, request_id: _Optional[str] = ...) -> None: ...
 
 class ResumeMovesResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class SetGroupCountRequest(_message.Message):
-    __slots__ = ("group_count",)
+    __slots__ = ("group_count", "request_id")
     GROUP_COUNT_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     group_count: int
-    def __init__(self, group_count: _Optional[int] = ...) -> None: ...
+    request_id: str
+    def __init__(self, group_count: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class SetGroupCountResponse(_message.Message):
     __slots__ = ()
