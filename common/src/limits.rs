@@ -10,6 +10,8 @@ pub const MAX_REQUEST_ID_BYTES: usize = 64;
 pub const MAX_DIMENSION: u32 = 8192;
 /// Most attributes of one image.
 pub const MAX_ATTRIBUTES: usize = 64;
+/// Longest name of an attribute, in bytes.
+pub const MAX_ATTRIBUTE_NAME_BYTES: usize = 256;
 /// Most bytes of one image's attributes, encoded.
 pub const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
 /// Most strings in the lists of one image's attributes, all lists together. In memory each takes many times its size in a
@@ -37,6 +39,10 @@ pub const MAX_FILTER_BYTES: usize = 64 << 10;
 pub const MAX_COLLECTIONS: usize = 1000;
 /// Most aliases of a cluster.
 pub const MAX_ALIASES: usize = 1000;
+/// Longest URL of a collection's pictures, in bytes.
+pub const MAX_PICTURE_URL_BYTES: usize = 1024;
+/// Most changes of collections, aliases and nodes that are remembered for retries.
+pub const MAX_REMEMBERED_REQUESTS: usize = 1000;
 /// Largest accepted picture, unless a flag changes it: 16 MiB.
 pub const DEFAULT_MAX_PICTURE_BYTES: usize = 16 << 20;
 /// Most pixels of an accepted picture, unless a flag changes it.

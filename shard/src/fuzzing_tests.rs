@@ -180,7 +180,7 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         Command::RaiseFeatureLevel(node::RaiseFeatureLevel { feature_level: 1 }),
         Command::RemoveCollection(node::RemoveCollection { collection_uid: 1, last_group_id: 1 }),
     ];
-    commands.into_iter().map(|c| node::MetadataCommand { command: Some(c) }).collect()
+    commands.into_iter().map(|c| node::MetadataCommand { command: Some(c), request: None }).collect()
 }
 
 fn a_record() -> node::StoredRecord {

@@ -63,6 +63,9 @@ impl ShardApi {
             // This is a linearizable read, so that it finds all acknowledged images.
             let read = self.begin_read(Some(target.clone()), Some(Barrier::Linearizable), request.client, deadline);
             let (read, filter) = (read.await?, filter.clone());
+            if request.dry_run {
+                return Ok(DeleteMatchingResponse { applied_index: shard.replica.status().applied, ..done });
+            }
             let found =
                 blocking(move || read.state.matching(target.collection_uid, &filter).map_err(|e| read.error(e)))
                     .await?;

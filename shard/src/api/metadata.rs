@@ -28,7 +28,7 @@ impl MetadataService for Node {
         let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
         let newer = other || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: newer.then(|| (*metadata).clone()),
+            metadata: newer.then(|| Metadata { requests: Vec::new(), ..(*metadata).clone() }),
             leaders: self.leader_hints(),
         }))
     }
@@ -53,7 +53,7 @@ impl MetadataService for Node {
         let node = request.node.ok_or_else(|| errors::missing("node"))?;
         check_address(&self.dialer, &metadata, &node).await?;
         // The metadata leader sees the new node and makes it a learner.
-        let put = MetadataCommand { command: Some(Command::PutNode(PutNode { node: Some(node) })) };
+        let put = MetadataCommand { command: Some(Command::PutNode(PutNode { node: Some(node) })), request: None };
         let Some(Outcome::Refusal(why)) = self.propose(put, deadline).await?.outcome else {
             return Ok(Response::new(JoinResponse { cluster_id: metadata.cluster_id.clone() }));
         };
@@ -130,7 +130,8 @@ mod tests {
 
     #[test]
     fn only_nodes_raise_the_feature_level() {
-        let of = |command| check_command(&MetadataCommand { command: Some(command) }).err().map(|e| e.reason);
+        let of =
+            |command| check_command(&MetadataCommand { command: Some(command), request: None }).err().map(|e| e.reason);
         assert_eq!(
             of(Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: 1 })),
             Some(Reason::InvalidArgument)

@@ -11,6 +11,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{NewImage, PutResult};
+use prost::Message;
 use tonic::Code;
 
 use super::{ApiResult, ShardApi, errors, group_commit};
@@ -19,7 +20,7 @@ use crate::group::state_machine::StateError;
 use crate::images::colours::{self, add_colours};
 use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metadata::feature_level::ALIASES_AND_TIMES;
+use crate::metadata::feature_level::{ALIASES_AND_TIMES, REMEMBERED_REQUESTS};
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
@@ -51,7 +52,7 @@ impl ShardApi {
             false => {
                 let (dimension, quantization) = (target.dimension, target.quantization);
                 let put = PutRecords { dimension, records, quantization, put_micros: self.put_micros() };
-                shard.propose(&request.request_id, target.collection_uid, Command::Put(put), deadline).await?
+                shard.propose_command(self.command(&target, request.request_id, Command::Put(put)), deadline).await?
             }
         };
         let mut effects = outcome.effects.into_iter();
@@ -71,7 +72,7 @@ impl ShardApi {
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
         let command = Command::Delete(DeleteRecords { ids: request.ids, keys: vec![] });
         let (outcome, applied_index) =
-            shard.propose(&request.request_id, target.collection_uid, command, deadline).await?;
+            shard.propose_command(self.command(&target, request.request_id, command), deadline).await?;
         Ok(DeleteImagesResponse { deleted_count: outcome.deleted_count, applied_index })
     }
 
@@ -83,6 +84,13 @@ impl ShardApi {
         let (shard, target) = self.shard(request.target)?;
         shard.propose("", target.collection_uid, Command::Drop(DropRecords {}), deadline).await?;
         Ok(DropCollectionResponse {})
+    }
+
+    /// The command of a client's request.
+    fn command(&self, target: &Target, request_id: String, command: Command) -> ImageCommand {
+        let knows_scopes = self.node.metadata.current().feature_level >= REMEMBERED_REQUESTS;
+        let request_scope = if knows_scopes { target.request_scope } else { 0 };
+        ImageCommand { request_id, request_scope, collection_uid: target.collection_uid, command: Some(command) }
     }
 
     /// The creation time of new images; 0 while some replicas may run a version that does not store it.
@@ -100,7 +108,13 @@ impl LocalReplica {
         command: Command,
         deadline: Deadline,
     ) -> ApiResult<(ImageOutcome, u64)> {
-        let proposed = self.replica.propose(command::encode(request_id, uid, command), deadline).await?;
+        self.propose_command(command::new(request_id, uid, command), deadline).await
+    }
+
+    async fn propose_command(&self, command: ImageCommand, deadline: Deadline) -> ApiResult<(ImageOutcome, u64)> {
+        let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
+        drop(command);
+        let proposed = self.replica.propose(bytes.into(), deadline).await?;
         let outcome = command::decode_outcome(&proposed.outcome);
         match outcome.refusal() {
             ImageRefusal::Unspecified => Ok((outcome, proposed.index)),

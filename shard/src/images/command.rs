@@ -12,9 +12,14 @@ pub use super::keys::RECORDS_PER_COMMAND;
 /// Bits of an image's fingerprint within a part. The bits above hold the image's slot.
 const PART_BITS: u32 = 52;
 
+/// A command whose request id, if it has one, is unique within its collection.
+pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
+    ImageCommand { request_id: request_id.to_owned(), request_scope: 0, collection_uid, command: Some(command) }
+}
+
 /// Encodes a command for the log.
 pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes {
-    ImageCommand { request_id: request_id.to_owned(), collection_uid, command: Some(command) }.encode_to_vec().into()
+    new(request_id, collection_uid, command).encode_to_vec().into()
 }
 
 /// Decodes a command's outcome. This process's own state machine encoded it, so invalid bytes are a bug. They are reported

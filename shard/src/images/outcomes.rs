@@ -19,15 +19,25 @@ use crate::store::{Batch, Table, TableView};
 /// Most outcomes that are removed at once. Writes wait meanwhile.
 const BATCH: usize = 256;
 
+/// That within which a request id is unique: the command's `request_scope`, or else its collection.
+pub(super) fn scope(request_scope: u64, collection_uid: u64) -> u64 {
+    if request_scope == 0 { collection_uid } else { request_scope }
+}
+
+/// The [`scope`] of an outcome's request id.
+pub(super) fn scope_of(outcome: &StoredOutcome) -> u64 {
+    scope(outcome.request_scope, outcome.collection_uid)
+}
+
 /// The outcomes after log index `forgotten` of one request. It has several if its parts went to several groups whose slots
 /// are now in this one.
 pub(super) fn of_request(
     table: &TableView,
     forgotten: u64,
-    uid: u64,
+    scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
-    let value = table.get(keys::request(uid, request_id))?.filter(|_| !broken::forgets_answer(request_id));
+    let value = table.get(keys::request(scope, request_id))?.filter(|_| !broken::forgets_answer(request_id));
     let Some(value) = value else { return Ok(Vec::new()) };
     let numbers = open("request", &value)?.as_chunks().0.iter().map(|bytes| u128::from_be_bytes(*bytes));
     let remembered = numbers.map(|n| ((n >> 64) as u64, n as u32)).filter(|(index, _)| *index > forgotten);
@@ -40,7 +50,7 @@ pub(super) fn of_request(
 
 /// Adds `outcome` to `batch`, and to `known`: the other outcomes of its request.
 pub(super) fn add(batch: &mut Batch, known: &mut Vec<StoredOutcome>, outcome: StoredOutcome) {
-    let request = keys::request(outcome.collection_uid, &outcome.request_id);
+    let request = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(keys::outcome(outcome.index, outcome.position), message_with_checksum(&outcome));
     known.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
     known.push(outcome);
@@ -67,7 +77,7 @@ pub(super) fn open_table(table: &Table) -> Result<u64, StateError> {
     }
     for outcome in between(&table.view(), 0, u64::MAX) {
         let (outcome, mut batch) = (outcome?, Batch::default());
-        add(&mut batch, &mut of_request(table, 0, outcome.collection_uid, &outcome.request_id)?, outcome);
+        add(&mut batch, &mut of_request(table, 0, scope_of(&outcome), &outcome.request_id)?, outcome);
         table.apply(batch)?;
     }
     table.insert(keys::FORGOTTEN, with_checksum(&0u64.to_be_bytes()))?;
@@ -80,10 +90,10 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<
     let _apply_lock = data.apply_lock.lock();
     let (forgotten, mut batch) = (data.forgotten.load(Ordering::Relaxed), Batch::default());
     let found: Vec<_> = between(&data.table, *removed, forgotten).take(BATCH).collect::<Result<_, _>>()?;
-    for outcome @ StoredOutcome { collection_uid: uid, request_id, .. } in &found {
+    for outcome @ StoredOutcome { request_id, .. } in &found {
         batch.remove(keys::outcome(outcome.index, outcome.position));
-        if of_request(&data.table, forgotten, *uid, request_id)?.is_empty() {
-            batch.remove(keys::request(*uid, request_id));
+        if of_request(&data.table, forgotten, scope_of(outcome), request_id)?.is_empty() {
+            batch.remove(keys::request(scope_of(outcome), request_id));
         }
     }
     if !found.is_empty() {

@@ -9,6 +9,7 @@ use omma_proto::internal::v1::{
 
 use super::command::refused;
 use super::keys::{self, RecordKey};
+use super::outcomes;
 use super::slots::Slots;
 use super::state_machine::{PendingChanges, is_malformed};
 use crate::format::{message_with_checksum, with_checksum};
@@ -68,7 +69,7 @@ impl PendingChanges<'_> {
             }
         }
         for (position, outcome) in (1..).zip(outcomes) {
-            let known = self.outcomes_of(outcome.collection_uid, &outcome.request_id)?;
+            let known = self.outcomes_of(outcomes::scope_of(&outcome), &outcome.request_id)?;
             if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
                 self.store_outcome(known, StoredOutcome { index, position, ..outcome });
             }

@@ -138,7 +138,7 @@ impl<'a> PendingChanges<'a> {
 
     /// Adds what one command changes; returns its encoded outcome.
     fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
-        let Ok(ImageCommand { collection_uid: uid, request_id, command: Some(operation) }) =
+        let Ok(ImageCommand { collection_uid: uid, request_id, request_scope, command: Some(operation) }) =
             ImageCommand::decode(bytes.clone())
         else {
             return Ok(refused(ImageRefusal::Invalid).encode_to_vec().into());
@@ -147,7 +147,12 @@ impl<'a> PendingChanges<'a> {
             return Ok(self.execute(uid, index, operation)?.encode_to_vec().into());
         }
         let (fingerprint, parts) = (fingerprint(&operation), parts(&operation));
-        let stored = self.outcomes_of(uid, &request_id)?;
+        let stored = self.outcomes_of(outcomes::scope(request_scope, uid), &request_id)?;
+        // The first answer would tell of images that are gone, and a second effect could harm the new collection.
+        let is_dropped = |first: u64| first != uid && self.known_collection(first).is_some_and(|first| first.dropped);
+        if stored.iter().any(|first| is_dropped(first.collection_uid)) {
+            return Ok(refused(ImageRefusal::RequestIdReused).encode_to_vec().into());
+        }
         let known = match retry::look_up(&stored, &fingerprint, &parts, |p| self.slots.may_be_new(slot_of_part(p))) {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known) => known,
@@ -160,10 +165,11 @@ impl<'a> PendingChanges<'a> {
         let outcome = retry::merge_outcomes(outcome, &known, is_delete);
         let encoded = Bytes::from(outcome.encode_to_vec());
         // If slots have moved, the command had no effect here: the images may be in another group now, or come here
-        // later. So the outcome is not stored.
-        if outcome.refusal() != ImageRefusal::SlotsMoved {
-            let (collection_uid, outcome, position) = (uid, encoded.clone(), 0);
-            let new = StoredOutcome { index, collection_uid, request_id, outcome, fingerprint, parts, position };
+        // later. So the outcome is not stored. Nor is it if the coordinator will try the collection that has the name now.
+        let is_redirected = request_scope != 0 && outcome.refusal() == ImageRefusal::CollectionDropped;
+        if outcome.refusal() != ImageRefusal::SlotsMoved && !is_redirected {
+            let first = StoredOutcome { index, collection_uid: uid, request_id, request_scope, ..Default::default() };
+            let new = StoredOutcome { outcome: encoded.clone(), fingerprint, parts, ..first };
             self.store_outcome(stored, new);
         }
         Ok(encoded)
@@ -239,16 +245,16 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// The outcomes of a request after the changes so far.
-    pub(super) fn outcomes_of(&self, uid: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
-        match self.outcomes.get(&(uid, request_id.to_owned())) {
+    pub(super) fn outcomes_of(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
+        match self.outcomes.get(&(scope, request_id.to_owned())) {
             Some(changed) => Ok(changed.iter().filter(|outcome| outcome.index > self.forgotten).cloned().collect()),
-            None => outcomes::of_request(&self.data.table, self.forgotten, uid, request_id),
+            None => outcomes::of_request(&self.data.table, self.forgotten, scope, request_id),
         }
     }
 
     /// Stores `outcome` beside `known`, the other outcomes of its request.
     pub(super) fn store_outcome(&mut self, mut known: Vec<StoredOutcome>, outcome: StoredOutcome) {
-        let request = (outcome.collection_uid, outcome.request_id.clone());
+        let request = (outcomes::scope_of(&outcome), outcome.request_id.clone());
         outcomes::add(&mut self.batch, &mut known, outcome);
         self.outcomes.insert(request, known);
     }

@@ -70,7 +70,7 @@ mod tests {
 
     fn run(metadata: &mut Metadata, command: Command) -> Result<Collection, MetadataRefusal> {
         let index = metadata.version + 1;
-        match apply(metadata, index, MetadataCommand { command: Some(command) }).outcome.unwrap() {
+        match apply(metadata, index, MetadataCommand { command: Some(command), request: None }).outcome.unwrap() {
             Outcome::Done(collection) => Ok(collection),
             Outcome::Refusal(why) => Err(MetadataRefusal::try_from(why).unwrap()),
         }

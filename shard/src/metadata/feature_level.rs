@@ -16,8 +16,11 @@ pub(super) const REMOVAL_CHECKS_GROUPS: u32 = 1;
 /// the stored record.
 pub(crate) const ALIASES_AND_TIMES: u32 = 2;
 
+/// Every write takes effect once: the metadata remember requests, and shard groups recognise a retry whose alias was switched.
+pub(crate) const REMEMBERED_REQUESTS: u32 = 3;
+
 /// The highest level that this version knows.
-pub(crate) const NEWEST: u32 = ALIASES_AND_TIMES;
+pub(crate) const NEWEST: u32 = REMEMBERED_REQUESTS;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {

@@ -9,6 +9,7 @@ pub(crate) mod groups;
 mod moves;
 mod nodes;
 pub(crate) mod planner;
+mod requests;
 mod state;
 mod state_machine;
 

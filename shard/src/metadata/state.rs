@@ -10,12 +10,38 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Collection, VectorSpace};
 
-use super::feature_level::{self, ALIASES_AND_TIMES, REMOVAL_CHECKS_GROUPS};
+use super::feature_level::{self, ALIASES_AND_TIMES, REMEMBERED_REQUESTS, REMOVAL_CHECKS_GROUPS};
+use super::requests::{self, Repeated};
 use super::{aliases, groups, moves, nodes};
 
 /// Applies the command at log `index`.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
-    let result = match command.command {
+    let (result, first_command) = match requests::repeat(metadata, &command) {
+        Some(Ok(Repeated { first, changed })) => (Ok((first.collection.unwrap_or_default(), changed)), first.command),
+        Some(Err(refusal)) => (Err(refusal), None),
+        None => {
+            let result = execute(metadata, command.command.clone());
+            let remember = |(collection, changed)| {
+                let remembered = requests::remember(metadata, command, &collection);
+                (collection, changed || remembered)
+            };
+            (result.map(remember), None)
+        }
+    };
+    let outcome = match result {
+        Ok((collection, changed)) => {
+            if changed {
+                metadata.version = index;
+            }
+            Outcome::Done(collection)
+        }
+        Err(refusal) => Outcome::Refusal(refusal as i32),
+    };
+    MetadataOutcome { outcome: Some(outcome), version: metadata.version, first_command }
+}
+
+fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
+    match command {
         Some(Command::FormCluster(form)) => without_collection(form_cluster(metadata, form)),
         Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRefusal::NoCluster),
         Some(Command::PutNode(put)) => without_collection(nodes::put(metadata, put)),
@@ -43,18 +69,12 @@ pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataComman
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => update_collection(metadata, update),
-        None => Err(MetadataRefusal::Invalid),
-    };
-    let outcome = match result {
-        Ok((collection, changed)) => {
-            if changed {
-                metadata.version = index;
-            }
-            Outcome::Done(collection)
+        Some(Command::NoteDeletion(_)) if metadata.feature_level < REMEMBERED_REQUESTS => {
+            Err(MetadataRefusal::FeatureLevelTooLow)
         }
-        Err(refusal) => Outcome::Refusal(refusal as i32),
-    };
-    MetadataOutcome { outcome: Some(outcome), version: metadata.version }
+        Some(Command::NoteDeletion(_)) => without_collection(Ok(false)),
+        None => Err(MetadataRefusal::Invalid),
+    }
 }
 
 /// The command's collection, and whether anything changed.
@@ -220,7 +240,7 @@ mod tests {
     }
 
     fn run(metadata: &mut Metadata, index: u64, command: Command) -> Outcome {
-        apply(metadata, index, MetadataCommand { command: Some(command) }).outcome.unwrap()
+        apply(metadata, index, MetadataCommand { command: Some(command), request: None }).outcome.unwrap()
     }
 
     fn refusal(why: MetadataRefusal) -> Outcome {

@@ -16,7 +16,7 @@ const TABLE: &str = "metadata";
 const STATE: &[u8] = b"state";
 const RAFT: &[u8] = b"raft";
 /// Largest snapshot in bytes. It is a single chunk, because collections and nodes are bounded.
-const MAX_SNAPSHOT_BYTES: usize = 16 << 20;
+pub(super) const MAX_SNAPSHOT_BYTES: usize = 16 << 20;
 
 /// The metadata group's state machine. All parts of the process read the metadata from it.
 #[derive(Clone)]
@@ -136,7 +136,7 @@ mod tests {
             feature_level: 0,
         };
         let apply = |index, command| {
-            let command = Some(MetadataCommand { command: Some(command) }.encode_to_vec().into());
+            let command = Some(MetadataCommand { command: Some(command), request: None }.encode_to_vec().into());
             machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
         };
         let is_newer = |error: StateError| matches!(error, StateError::UnknownFeatureLevel(level) if level > feature_level::NEWEST);

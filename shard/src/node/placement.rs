@@ -218,7 +218,7 @@ impl Node {
 
 /// Proposes a command; the error says why it had no effect.
 pub(super) async fn propose(node: &Node, command: Command) -> Result<(), String> {
-    let command = MetadataCommand { command: Some(command) };
+    let command = MetadataCommand { command: Some(command), request: None };
     let outcome = node.propose(command, Deadline::after(PROPOSAL_TIMEOUT)).await.map_err(|e| e.message)?;
     match outcome.outcome {
         Some(Outcome::Done(_)) => Ok(()),

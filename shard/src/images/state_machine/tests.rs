@@ -22,7 +22,9 @@ fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
         })
         .collect();
     let command = Some(Command::Put(PutRecords { dimension: 2, records, ..PutRecords::default() }));
-    ImageCommand { request_id: request_id.to_owned(), collection_uid: 1, command }.encode_to_vec().into()
+    ImageCommand { request_id: request_id.to_owned(), request_scope: 0, collection_uid: 1, command }
+        .encode_to_vec()
+        .into()
 }
 
 fn delete(ids: &[&str]) -> Bytes {

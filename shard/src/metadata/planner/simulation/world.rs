@@ -78,7 +78,8 @@ impl World {
     /// Applies a metadata command; returns whether it was accepted.
     pub(super) fn command(&mut self, command: Command) -> bool {
         self.index += 1;
-        let outcome = state::apply(&mut self.metadata, self.index, MetadataCommand { command: Some(command) });
+        let outcome =
+            state::apply(&mut self.metadata, self.index, MetadataCommand { command: Some(command), request: None });
         matches!(outcome.outcome, Some(Outcome::Done(_)))
     }
 

@@ -1,0 +1,150 @@
+//! Remembers the latest requests of clients, so that a retry has no second effect. Pure.
+//!
+//! Refused requests are not remembered: they had no effect.
+
+use std::collections::BTreeMap;
+
+use omma_common::limits::MAX_REMEMBERED_REQUESTS;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity};
+use omma_proto::v1::Collection;
+
+use super::feature_level::REMEMBERED_REQUESTS;
+
+/// A request that was executed before.
+pub(super) struct Repeated {
+    pub(super) first: RememberedRequest,
+    /// Whether the command has added the counts of a deletion to what is remembered.
+    pub(super) changed: bool,
+}
+
+fn identity(remembered: &RememberedRequest) -> Option<&RequestIdentity> {
+    remembered.command.as_ref()?.request.as_ref()
+}
+
+/// Handles a command whose request id is known; `None` if it is new.
+pub(super) fn repeat(metadata: &mut Metadata, command: &MetadataCommand) -> Option<Result<Repeated, MetadataRefusal>> {
+    let request = command.request.as_ref()?;
+    let has_id = |other: &RequestIdentity| other.caller == request.caller && other.request_id == request.request_id;
+    let first = metadata.requests.iter_mut().find(|first| identity(first).is_some_and(has_id))?;
+    if identity(first) != Some(request) {
+        return Some(Err(MetadataRefusal::RequestIdReused));
+    }
+    let changed = matches!(&command.command, Some(Command::NoteDeletion(note)) if note.deleted_count.is_some());
+    if changed {
+        first.command = Some(command.clone());
+    }
+    Some(Ok(Repeated { first: first.clone(), changed }))
+}
+
+/// Remembers a command that was executed, if it is a client's request. Returns whether it is.
+pub(super) fn remember(metadata: &mut Metadata, command: MetadataCommand, collection: &Collection) -> bool {
+    if command.request.is_none() || metadata.feature_level < REMEMBERED_REQUESTS {
+        return false;
+    }
+    metadata.requests.push(RememberedRequest { command: Some(command), collection: Some(collection.clone()) });
+    if metadata.requests.len() > MAX_REMEMBERED_REQUESTS {
+        forget_one(&mut metadata.requests);
+    }
+    true
+}
+
+/// Forgets the oldest request of the caller who has the most, so that a busy caller does not displace the others.
+fn forget_one(requests: &mut Vec<RememberedRequest>) {
+    let caller = |request: &RememberedRequest| identity(request).map(|identity| identity.caller);
+    let mut counts = BTreeMap::<_, usize>::new();
+    requests.iter().for_each(|request| *counts.entry(caller(request)).or_default() += 1);
+    let most = counts.values().max();
+    if let Some(oldest) = requests.iter().position(|request| counts.get(&caller(request)) == most) {
+        requests.remove(oldest);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::limits::*;
+    use omma_proto::internal::v1::metadata_outcome::Outcome;
+    use omma_proto::internal::v1::{CreateCollection, MetadataOutcome, SetAlias, SetMovesPaused};
+    use omma_proto::v1::VectorSpace;
+    use prost::Message;
+
+    use super::*;
+    use crate::metadata::state::apply;
+    use crate::metadata::state_machine::MAX_SNAPSHOT_BYTES;
+
+    fn cluster(feature_level: u32) -> Metadata {
+        Metadata { cluster_id: "c".into(), next_collection_uid: 1, feature_level, ..Metadata::default() }
+    }
+
+    fn run(metadata: &mut Metadata, caller: u64, request_id: &str, command: Command) -> MetadataOutcome {
+        let command = MetadataCommand { command: Some(command), request: None };
+        let fingerprint = blake3::hash(&command.encode_to_vec()).as_bytes()[..16].to_vec().into();
+        let request = Some(RequestIdentity { caller, request_id: request_id.to_owned(), fingerprint });
+        apply(metadata, metadata.version + 1, MetadataCommand { request, ..command })
+    }
+
+    fn pause(paused: bool) -> Command {
+        Command::SetMovesPaused(SetMovesPaused { paused })
+    }
+
+    #[test]
+    fn a_request_id_belongs_to_one_request_of_one_caller() {
+        let mut m = cluster(REMEMBERED_REQUESTS);
+        assert_eq!(run(&mut m, 1, "a", pause(true)).first_command, None);
+        run(&mut m, 1, "b", pause(false));
+        let before = m.clone();
+        assert_eq!(run(&mut m, 1, "a", pause(true)).first_command.unwrap().command, Some(pause(true)));
+        let reused = Outcome::Refusal(MetadataRefusal::RequestIdReused.into());
+        assert_eq!(run(&mut m, 1, "b", pause(true)).outcome, Some(reused));
+        assert_eq!(m, before);
+        run(&mut m, 2, "a", pause(true));
+        assert!(m.moves_paused);
+    }
+
+    #[test]
+    fn nothing_is_remembered_while_older_replicas_may_run() {
+        let mut m = cluster(REMEMBERED_REQUESTS - 1);
+        run(&mut m, 1, "a", pause(false));
+        assert_eq!(m, cluster(REMEMBERED_REQUESTS - 1));
+    }
+
+    #[test]
+    fn a_busy_caller_only_displaces_its_own_requests() {
+        let mut m = cluster(REMEMBERED_REQUESTS);
+        run(&mut m, 1, "quiet", pause(true));
+        for i in 0..MAX_REMEMBERED_REQUESTS + 10 {
+            run(&mut m, 2, &i.to_string(), pause(false));
+        }
+        assert_eq!(m.requests.len(), MAX_REMEMBERED_REQUESTS);
+        assert!(run(&mut m, 1, "quiet", pause(true)).first_command.is_some());
+        assert!(run(&mut m, 2, "0", pause(false)).first_command.is_none());
+    }
+
+    /// The metadata travel as one message, and as a snapshot of one chunk.
+    #[test]
+    fn the_largest_metadata_that_clients_can_make_fit_into_half_a_snapshot() {
+        let mut m = cluster(REMEMBERED_REQUESTS);
+        let longest = |prefix: &str, i: usize, bytes: usize| format!("{prefix}{i:0>width$}", width = bytes - 1);
+        for i in 0..=MAX_COLLECTIONS.max(MAX_ALIASES) {
+            let name = longest("c", i, MAX_COLLECTION_NAME_BYTES);
+            let request_id = longest("r", i, MAX_REQUEST_ID_BYTES);
+            let create = CreateCollection {
+                name: name.clone(),
+                vector_space: Some(VectorSpace { id: request_id.clone(), dimension: MAX_DIMENSION }),
+                create_time: Some(std::time::SystemTime::now().into()),
+                request_id: request_id.clone(),
+                quantization: 3,
+                without_thumbnails: true,
+                picture_url: longest("u", i, MAX_PICTURE_URL_BYTES),
+                expiry_attribute: longest("e", i, MAX_ATTRIBUTE_NAME_BYTES),
+            };
+            run(&mut m, u64::MAX, &request_id, Command::CreateCollection(create));
+            let alias = longest("a", i, MAX_COLLECTION_NAME_BYTES);
+            let set = SetAlias { name: alias, collection: name, previous_collection: String::new() };
+            apply(&mut m, 1, MetadataCommand { command: Some(Command::SetAlias(set)), request: None });
+        }
+        let counts = (m.collections.len(), m.aliases.len(), m.requests.len());
+        assert_eq!(counts, (MAX_COLLECTIONS, MAX_ALIASES, MAX_REMEMBERED_REQUESTS));
+        assert!(m.encoded_len() < MAX_SNAPSHOT_BYTES.min(MAX_MESSAGE_BYTES) / 2, "{} bytes", m.encoded_len());
+    }
+}
