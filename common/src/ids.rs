@@ -1,6 +1,6 @@
 //! Ids and names of images, collections, requests, nodes and groups, and which characters they may have.
 
-use crate::limits::{MAX_COLLECTION_NAME_BYTES, MAX_ID_BYTES, MAX_REQUEST_ID_BYTES};
+use crate::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_COLLECTION_NAME_BYTES, MAX_ID_BYTES, MAX_REQUEST_ID_BYTES};
 
 /// Id of a shard node. Random, never 0, and never reused; chosen when the data folder is created.
 pub type NodeId = u64;
@@ -57,6 +57,12 @@ fn check_characters(text: &str, allowed: &'static str, ok: impl Fn(usize, char) 
 pub fn check_image_id(id: &str) -> Result<(), InvalidName> {
     check_length(id, MAX_ID_BYTES)?;
     check_characters(id, "all characters but control characters", |_, c| !c.is_control())
+}
+
+/// Checks an attribute's name: 1 to 256 bytes of UTF-8 without control characters.
+pub fn check_attribute_name(name: &str) -> Result<(), InvalidName> {
+    check_length(name, MAX_ATTRIBUTE_NAME_BYTES)?;
+    check_characters(name, "all characters but control characters", |_, c| !c.is_control())
 }
 
 /// Checks a collection name: 1 to 64 of `a-z 0-9 - _`, beginning with a letter or digit.

@@ -13,7 +13,7 @@ use tonic::Request;
 use tonic::metadata::MetadataMap;
 
 use crate::access::{Access, Admitted, Caller, ClientId, ClientLimits, RefusalCost, RequestMemory, Scope};
-use crate::cluster_map::{ClusterCache, Collection};
+use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::hedge::HedgeDelay;
 
@@ -83,14 +83,25 @@ impl Context {
     /// Checks the caller's right to what a message is about. The rights to an alias are those to its collection, as far
     /// as this coordinator knows: [`Context::collection`] checks what is used in the end.
     pub(crate) fn authorise(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
-        let Scope::CollectionOrAlias(name) = *scope else { return self.caller.authorise(scope) };
+        let (Scope::CollectionOrAlias(name) | Scope::Pinned(name, _)) = *scope else {
+            return self.caller.authorise(scope);
+        };
         let map = self.cluster().known_map();
-        self.caller.authorise_collection(map.as_ref().map_or(name, |map| map.resolve(name)), name)
+        let collection = map.as_ref().and_then(|map| find(map, *scope));
+        self.caller.authorise_collection(collection.map_or(name, |collection| &collection.entry.name), name)
     }
 
-    /// The collection of this name or alias, if the caller has the right to it.
-    pub(crate) async fn collection(&self, name: &str) -> Result<Arc<Collection>, ApiError> {
-        let collection = self.cluster().collection(name, self.deadline).await?;
+    /// The collection's name for the audit log. The name in a message with a uid may be that of any other.
+    pub(crate) fn audited_name(&self, scope: Scope<'_>) -> String {
+        let map = self.cluster().known_map().filter(|_| matches!(scope, Scope::Pinned(..)));
+        let pinned = map.as_ref().and_then(|map| find(map, scope));
+        pinned.map_or(scope.collection(), |collection| &collection.entry.name).to_owned()
+    }
+
+    /// The collection that a message is about, if the caller has the right to it.
+    pub(crate) async fn collection(&self, scope: Scope<'_>) -> Result<Arc<Collection>, ApiError> {
+        let name = scope.collection();
+        let collection = self.cluster().collection(name, |map| find(map, scope), self.deadline).await?;
         self.caller.authorise_collection(&collection.entry.name, name)?;
         Ok(collection)
     }
@@ -99,7 +110,7 @@ impl Context {
     /// coordinator did not know that, returns the collection that has the name now. Otherwise returns the error.
     pub(crate) async fn recreated_collection(
         &self,
-        name: &str,
+        scope: Scope<'_>,
         old: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
@@ -107,7 +118,7 @@ impl Context {
             return Err(error);
         }
         self.cluster().fresh_map(self.deadline).await?;
-        let new = self.collection(name).await?;
+        let new = self.collection(scope).await?;
         if new.entry.uid == old.entry.uid { Err(error) } else { Ok(new) }
     }
 
@@ -132,6 +143,13 @@ impl Context {
         if !delay.is_zero() {
             tokio::time::sleep(delay.min(self.deadline.left() / 2)).await;
         }
+    }
+}
+
+fn find<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
+    match scope {
+        Scope::Pinned(name, uid) => map.pinned_collection(name, uid),
+        _ => map.collection(scope.collection()),
     }
 }
 

@@ -87,6 +87,13 @@ impl Caller {
         Self { name: None, roles: BTreeSet::new(), collections: Collections::Named(BTreeSet::new()) }
     }
 
+    /// A hash of the caller's name and of `context`, which is the same in all coordinators.
+    pub(crate) fn stable_hash(&self, context: &str) -> u64 {
+        let name = self.name.as_deref().unwrap_or_default();
+        let hash = blake3::Hasher::new().update(name.as_bytes()).update(b"\0").update(context.as_bytes()).finalize();
+        hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
+
     pub(crate) fn check_role(&self, role: Role) -> Result<(), ApiError> {
         if self.roles.contains(&role) {
             return Ok(());
@@ -117,7 +124,9 @@ impl Caller {
     /// Checks the caller's right to what a message is about. For aliases see [`crate::context::Context::authorise`].
     pub(crate) fn authorise(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
         match scope {
-            Scope::Collection(name) | Scope::CollectionOrAlias(name) => self.authorise_collection(name, name),
+            Scope::Collection(name) | Scope::CollectionOrAlias(name) | Scope::Pinned(name, _) => {
+                self.authorise_collection(name, name)
+            }
             Scope::Cluster if self.collections == Collections::All => Ok(()),
             Scope::Cluster => {
                 let text = "this call is about the whole cluster, and these credentials are for some collections only";

@@ -10,19 +10,26 @@ pub(crate) enum Scope<'a> {
     Collection(&'a str),
     /// One collection by its own name or an alias.
     CollectionOrAlias(&'a str),
+    /// The collection with this uid, which had this name or alias when an operation of several calls began.
+    Pinned(&'a str, u64),
     /// The cluster as a whole.
     Cluster,
     /// Named later in a stream, or the answer has only what the caller may see.
     Deferred,
 }
 
-use Scope::{Cluster, Collection, CollectionOrAlias, Deferred};
+use Scope::{Cluster, Collection, CollectionOrAlias, Deferred, Pinned};
 
-impl Scope<'_> {
-    /// The collection's name for the audit log; empty if there is none.
-    pub(crate) fn collection(&self) -> &str {
+impl<'a> Scope<'a> {
+    /// The scope of a message with the fields `collection` and `collection_uid`.
+    pub(crate) fn of(name: &'a str, uid: u64) -> Self {
+        if uid == 0 { CollectionOrAlias(name) } else { Pinned(name, uid) }
+    }
+
+    /// The name that the caller gave the collection; empty if there is none.
+    pub(crate) fn collection(self) -> &'a str {
         match self {
-            Collection(name) | CollectionOrAlias(name) => name,
+            Collection(name) | CollectionOrAlias(name) | Pinned(name, _) => name,
             Cluster | Deferred => "",
         }
     }
@@ -35,9 +42,9 @@ pub(crate) trait Scoped {
 }
 
 macro_rules! scopes {
-    ($($message:ident => $scope:ident $(($field:ident))?,)*) => {
+    ($($message:ident => $scope:ident $(($field:ident $(, $uid:ident)?))?,)*) => {
         $(impl Scoped for pb::$message {
-            fn scope(&self) -> Scope<'_> { $scope $((&self.$field))? }
+            fn scope(&self) -> Scope<'_> { Scope::$scope $((&self.$field $(, self.$uid)?))? }
         })*
     };
 }
@@ -52,11 +59,11 @@ scopes! {
     GetCollectionRequest => CollectionOrAlias(name),
     PutImagesRequest => CollectionOrAlias(collection),
     GetImageRequest => CollectionOrAlias(collection),
-    BatchGetImagesRequest => CollectionOrAlias(collection),
-    DeleteImagesRequest => CollectionOrAlias(collection),
+    BatchGetImagesRequest => of(collection, collection_uid),
+    DeleteImagesRequest => of(collection, collection_uid),
     ListImagesRequest => CollectionOrAlias(collection),
     CountImagesRequest => CollectionOrAlias(collection),
-    DeleteMatchingImagesRequest => CollectionOrAlias(collection),
+    DeleteMatchingImagesRequest => of(collection, collection_uid),
     SearchRequest => CollectionOrAlias(collection),
     BatchSearchRequest => CollectionOrAlias(collection),
     BeginBackupRequest => CollectionOrAlias(collection),

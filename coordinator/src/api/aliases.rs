@@ -9,8 +9,8 @@ use omma_proto::v1 as pb;
 
 use super::collections::refused;
 use super::propose::{propose, refresh_map};
+use super::request_id::identity;
 use super::validate;
-use crate::access::Scope;
 use crate::context::Context;
 
 /// Checks the rights, with the name of the collection that has the alias now; empty if there is no such alias.
@@ -18,13 +18,14 @@ async fn owner(context: &Context, alias: &str) -> Result<String, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.aliases.get(alias).cloned().unwrap_or_default();
     for name in [alias, &collection].into_iter().filter(|name| !name.is_empty()) {
-        context.caller.authorise(&Scope::Collection(name))?;
+        context.caller.authorise_collection(name, alias)?;
     }
     Ok(collection)
 }
 
 pub(super) async fn set(context: Context, request: pb::SetAliasRequest) -> Result<pb::SetAliasResponse, ApiError> {
-    let pb::SetAliasRequest { name, collection } = request;
+    let identity = identity(&context, &request, &request.request_id)?;
+    let pb::SetAliasRequest { name, collection, request_id: _ } = request;
     validate::collection_name("name", &name)?;
     validate::collection_name("collection", &collection)?;
     loop {
@@ -37,9 +38,13 @@ pub(super) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
             collection: collection.clone(),
             previous_collection: previous_collection.clone(),
         });
-        match propose(&context, command).await? {
-            Ok(_) => {
+        match propose(&context, Some(&identity), command).await? {
+            Ok(done) => {
                 refresh_map(&context).await;
+                let previous_collection = match done.first_command {
+                    Some(Command::SetAlias(first)) => first.previous_collection,
+                    _ => previous_collection,
+                };
                 return Ok(pb::SetAliasResponse { alias: Some(pb::Alias { name, collection }), previous_collection });
             }
             // Somebody else has just changed the alias, so the rights are checked again.
@@ -65,11 +70,13 @@ pub(super) async fn delete(
     context: Context,
     request: pb::DeleteAliasRequest,
 ) -> Result<pb::DeleteAliasResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
     let name = request.name;
     validate::collection_name("name", &name)?;
     loop {
         let collection = owner(&context, &name).await?;
-        match propose(&context, Command::DeleteAlias(node::DeleteAlias { name: name.clone(), collection })).await? {
+        let command = Command::DeleteAlias(node::DeleteAlias { name: name.clone(), collection });
+        match propose(&context, Some(&identity), command).await? {
             Ok(_) => {
                 refresh_map(&context).await;
                 return Ok(pb::DeleteAliasResponse {});

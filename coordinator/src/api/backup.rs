@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::retry::Backoff;
+use omma_common::slot::SLOTS;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -20,6 +21,8 @@ use crate::router::call_leader;
 
 /// Most images of one `RestoreImages` call.
 const MAX_IMAGES: usize = 256;
+/// Largest thumbnail. The encoder's have 256 × 1024 pixels at most, which take less even without compression.
+const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 const MICROS: i64 = 1_000_000;
 /// Tolerated deviation of a stored embedding's length from 1.
 const LENGTH_TOLERANCE: f32 = 1e-3;
@@ -54,6 +57,7 @@ pub(super) async fn begin(
     request: Arc<pb::BeginBackupRequest>,
 ) -> Result<pb::BeginBackupResponse, ApiError> {
     let wanted = &request.group_ids;
+    validate::at_most("group_ids", ["has", "entries"], wanted.len(), "slots", SLOTS.into())?;
     let map = map_without_moves(&context).await?;
     if let Some(unknown) = wanted.iter().find(|id| !map.groups.contains_key(id)) {
         return Err(ApiError::field("group_ids", format!("names group {unknown}, which does not exist")));
@@ -94,6 +98,8 @@ pub(super) async fn read(
     collection: Arc<Collection>,
     request: Arc<pb::ReadBackupRequest>,
 ) -> Result<pb::ReadBackupResponse, ApiError> {
+    validate::token("backup_token", &request.backup_token)?;
+    validate::token("page_token", &request.page_token)?;
     let SnapshotToken { node, group, backup_id } = SnapshotToken::read(&request.backup_token)?;
     let after_key = match request.page_token.as_str() {
         "" => 0,
@@ -128,10 +134,7 @@ pub(super) async fn restore(
     request: Arc<pb::RestoreImagesRequest>,
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
     validate::request_id(&request.request_id)?;
-    if !(1..=MAX_IMAGES).contains(&request.images.len()) {
-        let problem = format!("are {}; 1 to {MAX_IMAGES} are allowed", request.images.len());
-        return Err(ApiError::field("images", problem));
-    }
+    validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
     let (cluster, deadline, limits) = (context.cluster(), context.deadline, &context.coordinator.limits);
     let checked = |(i, image)| record(&format!("images[{i}]"), image, collection.dimension(), limits);
     let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
@@ -159,6 +162,9 @@ pub(super) async fn restore(
 /// Keeps the embedding unchanged: normalising it again would change its last bits.
 fn record(path: &str, image: &pb::BackupImage, dimension: usize, limits: &Limits) -> Result<node::PutRecord, ApiError> {
     validate::new_id(&format!("{path}.id"), &image.id, limits)?;
+    let (digest, thumbnail) = (image.content_digest.len(), image.thumbnail.len());
+    validate::bytes_at_most(&format!("{path}.content_digest"), digest, "digest bytes", blake3::OUT_LEN)?;
+    validate::bytes_at_most(&format!("{path}.thumbnail"), thumbnail, "thumbnail bytes", MAX_THUMBNAIL_BYTES)?;
     let field = format!("{path}.embedding");
     let values = vector::from_bytes(&image.embedding).map_err(|e| ApiError::field(&field, e))?;
     let length = values.iter().map(|v| v * v).sum::<f32>().sqrt();

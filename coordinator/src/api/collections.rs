@@ -14,8 +14,9 @@ use omma_proto::internal::v1::MetadataRefusal;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
 
-use super::propose::{other_refusal, propose, refresh_map};
-use super::{pages, request_id_or_new, status, validate};
+use super::propose::{Done, other_refusal, propose, refresh_map};
+use super::request_id::identity;
+use super::{pages, status, validate};
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -56,9 +57,9 @@ pub(super) async fn create(
     context: Context,
     request: pb::CreateCollectionRequest,
 ) -> Result<pb::CreateCollectionResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
     let name = request.name;
     validate::collection_name("name", &name)?;
-    validate::request_id(&request.request_id)?;
     validate::quantization(request.quantization)?;
     validate::picture_url(&request.picture_url)?;
     validate::expiry_attribute(&request.expiry_attribute)?;
@@ -83,25 +84,25 @@ pub(super) async fn create(
         name: name.clone(),
         vector_space: Some(vector_space),
         create_time: Some(create_time),
-        request_id: request_id_or_new(&request.request_id),
+        request_id: identity.request_id.clone(),
         quantization: request.quantization,
         without_thumbnails: request.without_thumbnails,
         picture_url: request.picture_url,
         expiry_attribute: request.expiry_attribute.clone(),
     });
-    match propose(&context, command).await? {
+    match propose(&context, Some(&identity), command).await? {
         Err(MetadataRefusal::IsAlias) => {
             let text = format!("{name:?} is an alias of a collection");
             Err(ApiError::new(Reason::CollectionExists, text).with("collection", name))
         }
         Err(refusal) => Err(refused(refusal, &name)),
         // Older versions do not know the setting.
-        Ok(collection) if collection.expiry_attribute != request.expiry_attribute => {
+        Ok(Done { collection, first_command: None }) if collection.expiry_attribute != request.expiry_attribute => {
             let expiry_attribute = Some(request.expiry_attribute);
-            let update = pb::UpdateCollectionRequest { name, expiry_attribute, picture_url: None };
+            let update = pb::UpdateCollectionRequest { name, expiry_attribute, ..Default::default() };
             Ok(pb::CreateCollectionResponse { collection: Some(update_settings(&context, update).await?) })
         }
-        Ok(collection) => {
+        Ok(Done { collection, .. }) => {
             refresh_map(&context).await;
             Ok(pb::CreateCollectionResponse { collection: Some(collection) })
         }
@@ -153,10 +154,11 @@ pub(super) async fn update(
 }
 
 async fn update_settings(context: &Context, request: pb::UpdateCollectionRequest) -> Result<pb::Collection, ApiError> {
-    let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url } = request;
+    let identity = identity(context, &request, &request.request_id)?;
+    let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url, request_id: _ } = request;
     let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url };
-    match propose(context, Command::UpdateCollection(update)).await? {
-        Ok(collection) => {
+    match propose(context, Some(&identity), Command::UpdateCollection(update)).await? {
+        Ok(Done { collection, .. }) => {
             refresh_map(context).await;
             Ok(collection)
         }
@@ -171,12 +173,14 @@ pub(super) async fn delete(
     context: Context,
     request: pb::DeleteCollectionRequest,
 ) -> Result<pb::DeleteCollectionResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
     let name = request.name;
     validate::collection_name("name", &name)?;
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
     let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting { name: name.clone() });
-    let collection = match propose(&context, mark).await? {
-        Ok(entry) => Collection { entry, deleting: true, cluster_id },
+    let collection = match propose(&context, Some(&identity), mark).await? {
+        // For a retry, this is the collection of the first call.
+        Ok(Done { collection: entry, .. }) => Collection { entry, deleting: true, cluster_id },
         // An earlier call started the deletion and did not finish it.
         Err(MetadataRefusal::CollectionDeleting) => {
             let map = context.cluster().fresh_map(context.deadline).await?;
@@ -225,7 +229,7 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
         told.extend(new);
         let (collection_uid, last_group_id) = (collection.entry.uid, told.last().copied().unwrap_or_default());
         let remove = Command::RemoveCollection(node::RemoveCollection { collection_uid, last_group_id });
-        match propose(context, remove).await? {
+        match propose(context, None, remove).await? {
             Ok(_) | Err(MetadataRefusal::CollectionNotFound) => return Ok(()),
             // A new round starts only when groups were added, and the deadline ends the loop.
             Err(MetadataRefusal::StaleEpoch) => {}

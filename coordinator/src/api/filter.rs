@@ -81,7 +81,7 @@ fn check_list(field: &str, filters: &[Filter], depth: usize, conditions: &mut us
 }
 
 fn attribute(field: &str, name: &str) -> Result<(), ApiError> {
-    validate::attribute_name(name).map_err(|problem| ApiError::field(format!("{field}.attribute"), problem))
+    validate::attribute_name(&format!("{field}.attribute"), name)
 }
 
 fn value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {

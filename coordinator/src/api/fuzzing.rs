@@ -9,7 +9,9 @@ use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
-use super::{aliases, backup, cluster, collections, delete, get, ingest, list, nodes, put, search};
+use super::{
+    aliases, backup, cluster, collections, delete, delete_matching, get, ingest, list, nodes, put, request_id, search,
+};
 use crate::access::{Access, Admitted, Caller, ClientId, RequestMemory};
 use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::{AccessArgs, Limits};
@@ -31,7 +33,8 @@ kinds! {
     BatchSearchRequest => |context, m| search::search_many(context, collection(), Arc::new(m)),
     PutImagesRequest => |context, m| put::put_images(context, collection(), Arc::new(m)),
     IngestImagesRequest => |context, m| async move {
-        ingest::image::put_into(&context, &collection(), m.image.unwrap_or_default(), &m.request_id).await
+        let write = request_id::WriteId::new(&context, &m.collection, &m.request_id)?;
+        ingest::image::put_into(&context, &collection(), m.image.unwrap_or_default(), &write).await
     },
     BatchGetImagesRequest => |context, m| get::batch_get_images(context, collection(), Arc::new(m)),
     DeleteImagesRequest => |context, m| delete::delete_images(context, collection(), Arc::new(m)),
@@ -53,7 +56,7 @@ kinds! {
     ResumeMovesRequest => nodes::resume,
     ListImagesRequest => |context, m| list::list_images(context, collection(), Arc::new(m)),
     CountImagesRequest => |context, m| list::count_images(context, collection(), Arc::new(m)),
-    DeleteMatchingImagesRequest => |context, m| delete::delete_matching_images(context, collection(), Arc::new(m)),
+    DeleteMatchingImagesRequest => |context, m| delete_matching::delete_matching_images(context, collection(), Arc::new(m)),
     UpdateCollectionRequest => collections::update,
     SetAliasRequest => aliases::set,
     DeleteAliasRequest => aliases::delete,
@@ -202,7 +205,7 @@ mod tests {
         seed!(ListMovesRequest { page_size: 5, page_token: pages::write_token(b"3") });
         seed!(GetImageRequest { collection: collection.clone(), id: "a".into(), ..Default::default() });
         seed!(GetCollectionRequest { name: name.clone() });
-        seed!(DeleteCollectionRequest { name });
+        seed!(DeleteCollectionRequest { name, ..Default::default() });
         seed!(BeginBackupRequest { collection: collection.clone(), group_ids: vec![1, 2] });
         seed!(ReadBackupRequest {
             collection: collection.clone(),
@@ -210,13 +213,13 @@ mod tests {
             page_token: "4096".into(),
         });
         seed!(RestoreImagesRequest { collection, images: vec![stored], request_id });
-        seed!(DrainNodeRequest { node: node.clone() });
-        seed!(UndrainNodeRequest { node: node.clone() });
-        seed!(RemoveNodeRequest { node });
-        seed!(SetGroupCountRequest { group_count: 6 });
+        seed!(DrainNodeRequest { node: node.clone(), ..Default::default() });
+        seed!(UndrainNodeRequest { node: node.clone(), ..Default::default() });
+        seed!(RemoveNodeRequest { node, ..Default::default() });
+        seed!(SetGroupCountRequest { group_count: 6, ..Default::default() });
         seed!(GetClusterStatusRequest {});
-        seed!(PauseMovesRequest {});
-        seed!(ResumeMovesRequest {});
+        seed!(PauseMovesRequest { ..Default::default() });
+        seed!(ResumeMovesRequest { ..Default::default() });
         let order = Some(pb::ImageOrder { attribute: "size".into(), descending: true, by_create_time: false });
         let (id_prefix, attributes) = ("a/".to_owned(), vec!["size".to_owned()]);
         seed!(ListImagesRequest {
@@ -227,11 +230,16 @@ mod tests {
             ..Default::default()
         });
         seed!(CountImagesRequest { collection: "c".into(), filter: filter.clone(), attributes, ..Default::default() });
-        seed!(DeleteMatchingImagesRequest { collection: "c".into(), filter, allow_unknown_attributes: true });
+        seed!(DeleteMatchingImagesRequest {
+            collection: "c".into(),
+            filter,
+            allow_unknown_attributes: true,
+            ..Default::default()
+        });
         let expiry_attribute = Some("until".to_owned());
-        seed!(UpdateCollectionRequest { name: "c".into(), expiry_attribute, picture_url: None });
-        seed!(SetAliasRequest { name: "live".into(), collection: "c".into() });
-        seed!(DeleteAliasRequest { name: "live".into() });
+        seed!(UpdateCollectionRequest { name: "c".into(), expiry_attribute, picture_url: None, ..Default::default() });
+        seed!(SetAliasRequest { name: "live".into(), collection: "c".into(), ..Default::default() });
+        seed!(DeleteAliasRequest { name: "live".into(), ..Default::default() });
         seed!(ListAliasesRequest {});
         seeds
     }

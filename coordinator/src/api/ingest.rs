@@ -2,6 +2,7 @@
 //! images is limited, so that a client is read only as fast as the cluster stores. Images with the same id are written
 //! in their order in the stream.
 
+mod destination;
 pub(super) mod image;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -30,9 +31,10 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
-use self::image::{answered, maybe_stored, missing_collection, write_image};
+use self::destination::Destination;
+use self::image::{Written, answered, maybe_stored, missing_collection, write_image};
 use super::{Api, RpcResult, validate};
-use crate::access::{AuditEvent, CANCELLED, RefusalCost, Role, Scope};
+use crate::access::{AuditEvent, CANCELLED, RefusalCost, Role};
 use crate::context::{Context, deadline_of};
 
 /// Interval of checks of a caller's credentials.
@@ -56,6 +58,8 @@ struct Ingest {
     /// after all accepted images are answered.
     end: Option<Result<(), ApiError>>,
     /// The current collection; empty before the first message.
+    destination: Arc<Destination>,
+    /// Its name in the audit log.
     collection: Arc<str>,
     /// Collections with a stored image that are in the audit log. Only existing collections get here, so that this is
     /// bounded.
@@ -65,7 +69,7 @@ struct Ingest {
     /// The deadline of the whole stream, if the client set one.
     deadline: Option<Deadline>,
     connection: Option<ConnectInfo>,
-    writes: JoinSet<Result<pb::PutImagesResponse, ApiError>>,
+    writes: JoinSet<Result<Written, ApiError>>,
     /// The image that each task writes.
     pending: HashMap<Id, PendingImage>,
     /// For each id with a running write, the end of the newest one.
@@ -112,6 +116,7 @@ pub(super) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         headers: request.metadata().clone().into_headers(),
         inbound: request.into_inner(),
         end: None,
+        destination: Arc::default(),
         collection: "".into(),
         audited: BTreeSet::new(),
         maybe_stored: BTreeMap::new(),
@@ -237,19 +242,19 @@ impl Ingest {
         if message.collection.is_empty() && self.collection.is_empty() {
             return Err(ApiError::field("collection", "must be set in the stream's first message"));
         }
-        if !message.collection.is_empty() && *message.collection != *self.collection {
+        if let Some(other) = self.destination.changed_by(&message) {
             // Set before the checks, so that the audit log has the denied collection.
-            self.collection = message.collection.as_str().into();
-            self.context.authorise(&Scope::CollectionOrAlias(&self.collection))?;
-            validate::collection_name("collection", &self.collection)?;
+            self.collection = self.context.audited_name(other.scope()).into();
+            self.destination = Arc::new(other);
+            self.context.authorise(&self.destination.scope())?;
+            validate::collection_name("collection", &self.destination.name)?;
         }
         let image_deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));
         let deadline = self.deadline.map_or(image_deadline, |stream| stream.min(image_deadline));
-        let (context, collection, bytes) =
-            (self.context.with_deadline(deadline), self.collection.clone(), message.encoded_len());
+        let (context, bytes) = (self.context.with_deadline(deadline), message.encoded_len());
         let pending = PendingImage {
             sequence: message.sequence,
-            collection: collection.clone(),
+            collection: self.collection.clone(),
             id: message.image.as_ref().map(|image| image.id.clone()).unwrap_or_default(),
             bytes,
             since: Some(Instant::now()),
@@ -262,7 +267,7 @@ impl Ingest {
         telemetry::link(&span, &self.span);
         let (ended, next_turn) = oneshot::channel();
         let before = self.newest_writes.insert(pending.id.clone(), next_turn);
-        let write = write_image(context, collection, message, before, ended).instrument(span);
+        let write = write_image(context, self.destination.clone(), message, before, ended).instrument(span);
         self.bytes += bytes;
         self.pending.insert(self.writes.spawn(write).id(), pending);
         Ok(())
@@ -291,13 +296,10 @@ impl Ingest {
         let caller = access.caller(&self.headers)?;
         caller.check_role(Role::Write)?;
         self.context.caller = caller;
-        self.context.authorise(&Scope::CollectionOrAlias(&self.collection))
+        self.context.authorise(&self.destination.scope())
     }
 
-    fn answer(
-        &mut self,
-        done: Result<(Id, Result<pb::PutImagesResponse, ApiError>), JoinError>,
-    ) -> pb::IngestImagesResponse {
+    fn answer(&mut self, done: Result<(Id, Result<Written, ApiError>), JoinError>) -> pb::IngestImagesResponse {
         let (task, put) = done.unwrap_or_else(|error| {
             let text = format!("the write of this image failed unexpectedly: {error}");
             (error.id(), Err(ApiError::new(Reason::Internal, text)))
@@ -323,7 +325,7 @@ impl Ingest {
             self.maybe_stored.insert(collection, reason.name());
         }
         // The stream cannot continue without its collection.
-        if let Some(error) = error.and_then(|error| missing_collection(error, &self.collection))
+        if let Some(error) = error.and_then(|error| missing_collection(error, &self.destination.name))
             && self.end.as_ref().is_none_or(|end| end.is_ok())
         {
             self.end = Some(Err(error));

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::ids::check_image_id;
 use omma_common::per_value::value_key;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -33,13 +32,13 @@ pub(super) async fn list_images(
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     filter::check("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
-        check_image_id(&request.id_prefix).map_err(|problem| ApiError::field("id_prefix", problem))?;
+        validate::image_id("id_prefix", &request.id_prefix)?;
     }
     match &request.order {
         Some(order) if order.by_create_time && !order.attribute.is_empty() => {
             return Err(ApiError::field("order.attribute", "cannot be combined with by_create_time"));
         }
-        Some(order) if !order.by_create_time => check_attribute("order.attribute", &order.attribute)?,
+        Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
         _ => {}
     }
     let (token, list) = (pages::read_token("ListImages", &request.page_token)?, hash_of_list(&request, &collection));
@@ -107,7 +106,7 @@ pub(super) async fn count_images(
     let counted = request.attributes.len();
     validate::at_most("attributes", ["has", "entries"], counted, "counted attributes", MAX_COUNTED)?;
     let mut attributes = request.attributes.iter().enumerate();
-    attributes.try_for_each(|(i, name)| check_attribute(&format!("attributes[{i}]"), name))?;
+    attributes.try_for_each(|(i, name)| validate::attribute_name(&format!("attributes[{i}]"), name))?;
     let most = match request.max_values as usize {
         0 => DEFAULT_VALUES,
         most if most <= MAX_VALUES => most,
@@ -160,10 +159,6 @@ fn merge_values<'a>(
     truncated |= values.len() > most;
     values.truncate(most);
     pb::AttributeCounts { attribute: name.to_owned(), values, truncated }
-}
-
-fn check_attribute(field: &str, name: &str) -> Result<(), ApiError> {
-    validate::attribute_name(name).map_err(|problem| ApiError::field(field, problem))
 }
 
 #[cfg(test)]

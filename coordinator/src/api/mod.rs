@@ -5,6 +5,7 @@ mod backup;
 mod cluster;
 mod collections;
 mod delete;
+mod delete_matching;
 mod filter;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
@@ -16,6 +17,7 @@ mod nodes;
 mod pages;
 mod propose;
 mod put;
+mod request_id;
 mod search;
 mod service;
 mod status;
@@ -27,6 +29,7 @@ use std::sync::Arc;
 
 use tonic::{Response, Status};
 
+use self::request_id::request_id_or_new;
 use crate::context::Coordinator;
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -34,8 +37,3 @@ type RpcResult<T> = Result<Response<T>, Status>;
 /// Implements every service of the public API.
 #[derive(Debug, Clone)]
 pub(crate) struct Api(pub(crate) Arc<Coordinator>);
-
-/// The caller's request id, or a new one, so that our retries are safe.
-fn request_id_or_new(given: &str) -> String {
-    if given.is_empty() { uuid::Uuid::new_v4().to_string() } else { given.to_owned() }
-}

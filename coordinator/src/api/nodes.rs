@@ -6,11 +6,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::slot::SLOTS;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{MetadataRefusal, RemoveNode, SetGroups, SetMovesPaused, SetNodeState};
+use omma_proto::internal::v1::{MetadataRefusal, RemoveNode, RequestIdentity, SetGroups, SetMovesPaused, SetNodeState};
 use omma_proto::v1 as pb;
 use omma_proto::v1::NodeState;
 
 use super::propose::{other_refusal, propose, refresh_map};
+use super::request_id::identity;
 use super::{moves, pages, status};
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
@@ -31,14 +32,26 @@ fn check_node(node: &str) -> Result<(), ApiError> {
 }
 
 /// Finds `node` and proposes the command that `command` makes of its id.
-async fn change(context: &Context, node: &str, command: impl Fn(NodeId) -> Command) -> Result<NodeId, ApiError> {
+async fn change(
+    context: &Context,
+    request: RequestIdentity,
+    node: &str,
+    command: impl Fn(NodeId) -> Command,
+) -> Result<NodeId, ApiError> {
     check_node(node)?;
     // The node may have joined a moment ago.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let node_id = map.find(node).ok_or_else(|| unknown(node))?;
-    propose(context, command(node_id)).await?.map_err(|refusal| refused(refusal, &map, node_id, node))?;
+    // No node has the id 0. The command is proposed all the same: the first call may have removed the node.
+    let node_id = map.find(node).unwrap_or(0);
+    let done = propose(context, Some(&request), command(node_id)).await?;
+    let done = done.map_err(|refusal| refused(refusal, &map, node_id, node))?;
     refresh_map(context).await;
-    Ok(node_id)
+    Ok(match done.first_command {
+        Some(Command::SetNodeState(SetNodeState { node_id, .. }) | Command::RemoveNode(RemoveNode { node_id })) => {
+            node_id
+        }
+        _ => node_id,
+    })
 }
 
 fn unknown(node: &str) -> ApiError {
@@ -74,7 +87,8 @@ fn state(node_id: NodeId, state: NodeState) -> Command {
 
 pub(super) async fn drain(context: Context, request: pb::DrainNodeRequest) -> Result<pb::DrainNodeResponse, ApiError> {
     let command = |id| state(id, NodeState::Draining);
-    Ok(pb::DrainNodeResponse { node_id: change(&context, &request.node, command).await? })
+    let identity = identity(&context, &request, &request.request_id)?;
+    Ok(pb::DrainNodeResponse { node_id: change(&context, identity, &request.node, command).await? })
 }
 
 pub(super) async fn undrain(
@@ -82,7 +96,8 @@ pub(super) async fn undrain(
     request: pb::UndrainNodeRequest,
 ) -> Result<pb::UndrainNodeResponse, ApiError> {
     let command = |id| state(id, NodeState::Active);
-    Ok(pb::UndrainNodeResponse { node_id: change(&context, &request.node, command).await? })
+    let identity = identity(&context, &request, &request.request_id)?;
+    Ok(pb::UndrainNodeResponse { node_id: change(&context, identity, &request.node, command).await? })
 }
 
 pub(super) async fn remove(
@@ -90,23 +105,32 @@ pub(super) async fn remove(
     request: pb::RemoveNodeRequest,
 ) -> Result<pb::RemoveNodeResponse, ApiError> {
     let command = |node_id| Command::RemoveNode(RemoveNode { node_id });
-    Ok(pb::RemoveNodeResponse { node_id: change(&context, &request.node, command).await? })
+    let identity = identity(&context, &request, &request.request_id)?;
+    Ok(pb::RemoveNodeResponse { node_id: change(&context, identity, &request.node, command).await? })
 }
 
 /// Changes a setting of the cluster.
-async fn set(context: &Context, command: Command) -> Result<(), ApiError> {
-    propose(context, command).await?.map_err(other_refusal)?;
+async fn set(context: &Context, request: RequestIdentity, command: Command) -> Result<(), ApiError> {
+    propose(context, Some(&request), command).await?.map_err(other_refusal)?;
     refresh_map(context).await;
     Ok(())
 }
 
-pub(super) async fn pause(context: Context, _: pb::PauseMovesRequest) -> Result<pb::PauseMovesResponse, ApiError> {
-    set(&context, Command::SetMovesPaused(SetMovesPaused { paused: true })).await?;
+pub(super) async fn pause(
+    context: Context,
+    request: pb::PauseMovesRequest,
+) -> Result<pb::PauseMovesResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    set(&context, identity, Command::SetMovesPaused(SetMovesPaused { paused: true })).await?;
     Ok(pb::PauseMovesResponse {})
 }
 
-pub(super) async fn resume(context: Context, _: pb::ResumeMovesRequest) -> Result<pb::ResumeMovesResponse, ApiError> {
-    set(&context, Command::SetMovesPaused(SetMovesPaused { paused: false })).await?;
+pub(super) async fn resume(
+    context: Context,
+    request: pb::ResumeMovesRequest,
+) -> Result<pb::ResumeMovesResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    set(&context, identity, Command::SetMovesPaused(SetMovesPaused { paused: false })).await?;
     Ok(pb::ResumeMovesResponse {})
 }
 
@@ -118,7 +142,8 @@ pub(super) async fn set_group_count(
     if !(1..=u32::from(SLOTS)).contains(&groups) {
         return Err(ApiError::field("group_count", format!("must be 1 to {SLOTS}")).with_limit("slots", SLOTS));
     }
-    set(&context, Command::SetGroups(SetGroups { groups })).await?;
+    let identity = identity(&context, &request, &request.request_id)?;
+    set(&context, identity, Command::SetGroups(SetGroups { groups })).await?;
     Ok(pb::SetGroupCountResponse {})
 }
 

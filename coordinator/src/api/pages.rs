@@ -2,6 +2,8 @@
 
 use omma_common::error::ApiError;
 
+use super::validate;
+
 const DEFAULT_PAGE: usize = 100;
 const MAX_PAGE: usize = 1000;
 /// Prefix of every page token, to recognise other texts.
@@ -24,6 +26,7 @@ pub(crate) fn write_token(last: &[u8]) -> String {
 
 /// The entry after which the page begins; empty for the first page. `list` is the call that made the token.
 pub(crate) fn read_token(list: &str, token: &str) -> Result<Vec<u8>, ApiError> {
+    validate::token("page_token", token)?;
     if token.is_empty() {
         return Ok(Vec::new());
     }

@@ -5,22 +5,42 @@ use omma_common::ids::METADATA_GROUP;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{MetadataCommand, MetadataRefusal};
+use omma_proto::internal::v1::{MetadataCommand, MetadataRefusal, RequestIdentity};
 use omma_proto::v1 as pb;
 
 use crate::context::Context;
 use crate::router::call_leader;
 
-/// Replicates a command in the metadata group. Returns the collection that it changed, if any, or why it had no effect.
+/// A command that was executed, now or for an earlier call with the same request id.
+#[derive(Debug)]
+pub(super) struct Done {
+    /// The collection that it changed, if any.
+    pub(super) collection: pb::Collection,
+    /// The command of the earlier call, if there was one.
+    pub(super) first_command: Option<Command>,
+}
+
+/// Replicates a command in the metadata group. Returns what it did, or why it had no effect. With `request`, it takes
+/// effect once however often it is proposed.
 pub(super) async fn propose(
     context: &Context,
+    request: Option<&RequestIdentity>,
     command: Command,
-) -> Result<Result<pb::Collection, MetadataRefusal>, ApiError> {
-    let request = node::ProposeMetadataRequest { command: Some(MetadataCommand { command: Some(command) }) };
+) -> Result<Result<Done, MetadataRefusal>, ApiError> {
+    let command = Some(MetadataCommand { command: Some(command), request: request.cloned() });
+    let request = node::ProposeMetadataRequest { command };
     let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
-    match answer.outcome.and_then(|o| o.outcome) {
-        Some(Outcome::Done(collection)) => Ok(Ok(collection)),
-        Some(Outcome::Refusal(refusal)) => Ok(Err(MetadataRefusal::try_from(refusal).unwrap_or_default())),
+    let node::MetadataOutcome { outcome, first_command, .. } = answer.outcome.unwrap_or_default();
+    match outcome {
+        Some(Outcome::Done(collection)) => {
+            Ok(Ok(Done { collection, first_command: first_command.and_then(|first| first.command) }))
+        }
+        Some(Outcome::Refusal(refusal)) => match MetadataRefusal::try_from(refusal).unwrap_or_default() {
+            MetadataRefusal::RequestIdReused => {
+                Err(ApiError::field("request_id", "was used for another request: give each request a new one"))
+            }
+            refusal => Ok(Err(refusal)),
+        },
         None => Err(ApiError::new(Reason::Internal, "the metadata leader answered without an outcome")),
     }
 }

@@ -16,7 +16,8 @@ use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{NewImage, PutResult};
 use prost::Message;
 
-use super::{request_id_or_new, validate};
+use super::request_id::WriteId;
+use super::validate;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::error::with_field_path;
@@ -33,7 +34,7 @@ pub(super) async fn put_images(
     request: Arc<pb::PutImagesRequest>,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     let limits = &context.coordinator.limits;
-    validate::request_id(&request.request_id)?;
+    let write = WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::image_count(&request.images, limits)?;
     let mut images = request.images.clone();
     validate::images(&mut images, &collection, limits)?;
@@ -41,7 +42,7 @@ pub(super) async fn put_images(
         let map = context.cluster().map().await?;
         validate::encodable(&format!("images[{i}].picture"), &collection, map.encoder_space.as_ref())?;
     }
-    let mut put = put(&context, &collection, &images, &request_id_or_new(&request.request_id)).await?;
+    let mut put = put(&context, &collection, &images, &write).await?;
     for (i, result) in put.results.iter_mut().enumerate() {
         result.error = result.error.take().map(|error| with_field_path(error, &format!("images[{i}]")));
     }
@@ -55,7 +56,7 @@ pub(super) async fn put(
     context: &Context,
     collection: &Collection,
     images: &[NewImage],
-    request_id: &str,
+    write: &WriteId,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     let (cluster, deadline) = (context.cluster(), context.deadline);
     let mut pending: Vec<usize> = (0..images.len()).collect();
@@ -66,9 +67,9 @@ pub(super) async fn put(
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
             let request = node::PutImagesRequest {
-                target: Some(collection.target(chunk.group)),
+                target: Some(write.target(collection, chunk.group)),
                 images: chunk.positions.iter().map(|position| images[*position].clone()).collect(),
-                request_id: part_id(request_id, chunk.part),
+                request_id: part_id(&write.request_id, chunk.part),
                 client: context.client.0,
             };
             call_leader(cluster, chunk.group, deadline, request)

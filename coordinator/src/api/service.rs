@@ -19,8 +19,11 @@ use prost::Message;
 use tonic::{Request, Response, Streaming};
 
 use super::ingest::{self, IngestStream};
-use super::{Api, RpcResult, aliases, backup, cluster, collections, delete, get, list, nodes, put, search, validate};
-use crate::access::{AuditEvent, CANCELLED, RefusalCost, Scope, Scoped};
+use super::{
+    Api, RpcResult, aliases, backup, cluster, collections, delete, delete_matching, get, list, nodes, put, search,
+    validate,
+};
+use crate::access::{AuditEvent, CANCELLED, RefusalCost, Scoped};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 
@@ -63,7 +66,7 @@ impl ImageService for Api {
         &self,
         request: Request<pb::DeleteMatchingImagesRequest>,
     ) -> RpcResult<pb::DeleteMatchingImagesResponse> {
-        self.unary_in_collection("DeleteMatchingImages", request, delete::delete_matching_images).await
+        self.unary_in_collection("DeleteMatchingImages", request, delete_matching::delete_matching_images).await
     }
 }
 
@@ -199,7 +202,7 @@ impl Api {
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let message = request.into_inner();
         let (scope, bytes) = (message.scope(), message.encoded_len());
-        let collection = scope.collection().to_owned();
+        let collection = context.audited_name(scope);
         let who = context.caller.name.as_deref();
         let mut event = AuditEvent { who, address, rpc, collection: &collection, outcome: CANCELLED };
         let answer = match context.authorise(&scope) {
@@ -231,15 +234,13 @@ impl Api {
     {
         let serve = |context: Context, message: Req| async move {
             let message = Arc::new(message);
-            let Scope::CollectionOrAlias(name) = message.scope() else {
-                return Err(ApiError::new(Reason::Internal, "the request names no collection"));
-            };
-            validate::collection_name("collection", name)?;
+            let scope = message.scope();
+            validate::collection_name("collection", scope.collection())?;
             validate::part_count(&*message, &context.coordinator.limits)?;
-            let mut collection = context.collection(name).await?;
+            let mut collection = context.collection(scope).await?;
             loop {
                 match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
-                    Err(error) => collection = context.recreated_collection(name, &collection, error).await?,
+                    Err(error) => collection = context.recreated_collection(scope, &collection, error).await?,
                     answer => return answer,
                 }
             }

@@ -8,12 +8,11 @@ mod targets;
 use std::any::Any;
 
 use omma_common::error::ApiError;
-use omma_common::ids::{InvalidName, check_collection_name, check_image_id, check_request_id};
+use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
+use omma_common::limits::MAX_PICTURE_URL_BYTES;
 use omma_proto::v1 as pb;
 
-pub(crate) use self::images::{
-    attribute, attribute_name, attributes, embedding, image, image_count, images, new_id, picture,
-};
+pub(crate) use self::images::{attribute, attributes, embedding, image, image_count, images, new_id, picture};
 pub(crate) use self::reads::{accuracy, freshness, group_by, k, min_score, query_count};
 pub(crate) use self::spaces::{encodable, quantization, vector_space};
 pub(crate) use self::targets::{QueryTerm, target_parts};
@@ -21,6 +20,8 @@ use crate::config::Limits;
 
 /// Most problems in one error.
 const MAX_PROBLEMS: usize = 16;
+/// Longest token of a page or a backup, in bytes. One of a page has an id and a sort key, in hexadecimal.
+const MAX_TOKEN_BYTES: usize = 2048;
 
 /// Adds the field and the name of the `limit` to an error about a name.
 fn named(field: &str, limit: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
@@ -45,14 +46,13 @@ pub(crate) fn request_id(id: &str) -> Result<(), ApiError> {
 
 /// Checks the URL of pictures, which may be empty. Web pages link to it, so it must not be a script.
 pub(crate) fn picture_url(url: &str) -> Result<(), ApiError> {
-    const MOST_BYTES: usize = 1024;
+    bytes_at_most("picture_url", url.len(), "picture url bytes", MAX_PICTURE_URL_BYTES)?;
     let is_web = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
     let names_image = url.contains("{id}") && !url.contains(char::is_control);
-    match url.is_empty() || (is_web && names_image && url.len() <= MOST_BYTES) {
+    match url.is_empty() || (is_web && names_image) {
         true => Ok(()),
         false => {
-            let problem = "must be like https://pictures.example/{id}, where {id} stands for the image's id, and have \
-                           1024 bytes at most";
+            let problem = "must be like https://pictures.example/{id}, where {id} stands for the image's id";
             Err(ApiError::field("picture_url", problem))
         }
     }
@@ -60,8 +60,17 @@ pub(crate) fn picture_url(url: &str) -> Result<(), ApiError> {
 
 /// Checks the name of the attribute that says when images expire, which may be empty.
 pub(crate) fn expiry_attribute(name: &str) -> Result<(), ApiError> {
-    let check = if name.is_empty() { Ok(()) } else { attribute_name(name) };
-    check.map_err(|problem| ApiError::field("expiry_attribute", problem))
+    if name.is_empty() { Ok(()) } else { attribute_name("expiry_attribute", name) }
+}
+
+/// Checks an attribute's name.
+pub(crate) fn attribute_name(field: &str, name: &str) -> Result<(), ApiError> {
+    named(field, "attribute name bytes", check_attribute_name(name))
+}
+
+/// Checks the length of a token that an earlier call returned, before it is read.
+pub(crate) fn token(field: &str, token: &str) -> Result<(), ApiError> {
+    bytes_at_most(field, token.len(), "token bytes", MAX_TOKEN_BYTES)
 }
 
 /// Checks an image id.
@@ -83,6 +92,11 @@ pub(super) fn at_most(
     let [is, what] = words;
     let problem = format!("{is} {actual} {what}; at most {most} are allowed");
     Err(ApiError::field(field, problem).with_limit(name, most))
+}
+
+/// Checks the size of a field against the limit called `name`.
+pub(super) fn bytes_at_most(field: &str, bytes: usize, name: &'static str, most: usize) -> Result<(), ApiError> {
+    at_most(field, ["is", "bytes large"], bytes, name, most)
 }
 
 /// Checks that a list is not empty, and within the limit called `name`.

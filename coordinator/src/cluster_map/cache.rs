@@ -112,13 +112,18 @@ impl ClusterCache {
         self.map().await
     }
 
-    /// Finds a collection by its name or an alias. If the cache does not know it, the metadata leader is asked first,
-    /// because another coordinator may have created it.
-    pub(crate) async fn collection(&self, name: &str, deadline: Deadline) -> Result<Arc<Collection>, ApiError> {
-        if let Some(found) = self.map().await?.collection(name) {
+    /// Finds a collection in the map; `name` is for the error. If the cache does not know it, the metadata leader is asked
+    /// first, because another coordinator may have created it.
+    pub(crate) async fn collection(
+        &self,
+        name: &str,
+        find: impl Fn(&ClusterMap) -> Option<&Arc<Collection>>,
+        deadline: Deadline,
+    ) -> Result<Arc<Collection>, ApiError> {
+        if let Some(found) = find(&*self.map().await?) {
             return Ok(Arc::clone(found));
         }
-        self.fresh_map(deadline).await?.collection(name).cloned().ok_or_else(|| unknown_collection(name))
+        find(&*self.fresh_map(deadline).await?).cloned().ok_or_else(|| unknown_collection(name))
     }
 
     /// Clients of those replicas of `group` whose addresses are known: working ones first, the least busy before

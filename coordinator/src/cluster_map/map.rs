@@ -180,6 +180,11 @@ impl ClusterMap {
     pub(crate) fn collection(&self, name: &str) -> Option<&Arc<Collection>> {
         self.collections.get(self.resolve(name)).filter(|c| !c.deleting)
     }
+
+    /// The collection with this uid, unless it is being deleted. `name` is the name or alias that it probably has.
+    pub(crate) fn pinned_collection(&self, name: &str, uid: u64) -> Option<&Arc<Collection>> {
+        self.collection(name).into_iter().chain(self.collections.values()).find(|c| c.entry.uid == uid && !c.deleting)
+    }
 }
 
 /// Number of slots in all ranges together.

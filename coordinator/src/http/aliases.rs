@@ -32,7 +32,7 @@ pub(super) async fn set(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
         let collection = rest_request.json::<AliasBody>()?.collection;
         let collection = collection.ok_or_else(|| ApiError::field("collection", "is missing"))?;
-        Ok(pb::SetAliasRequest { name: name_of(rest_request), collection })
+        Ok(pb::SetAliasRequest { name: name_of(rest_request), collection, request_id: rest_request.request_id() })
     };
     let answer: pb::SetAliasResponse = call.call_rpc(make).await?;
     let mut value = answer.alias.as_ref().map(alias).unwrap_or_default();
@@ -41,7 +41,9 @@ pub(super) async fn set(call: Call) -> Answer {
 }
 
 pub(super) async fn delete(call: Call) -> Answer {
-    let make = |rest_request: &RestRequest| Ok(pb::DeleteAliasRequest { name: name_of(rest_request) });
+    let make = |rest_request: &RestRequest| {
+        Ok(pb::DeleteAliasRequest { name: name_of(rest_request), request_id: rest_request.request_id() })
+    };
     let _: pb::DeleteAliasResponse = call.call_rpc(make).await?;
     Ok(json_response(&json!({})))
 }

@@ -40,17 +40,20 @@ fn node_id(id: u64) -> Answer {
 }
 
 pub(super) async fn drain(call: Call) -> Answer {
-    let answer: pb::DrainNodeResponse = call.call_rpc(|r| Ok(pb::DrainNodeRequest { node: node(r) })).await?;
+    let answer: pb::DrainNodeResponse =
+        call.call_rpc(|r| Ok(pb::DrainNodeRequest { node: node(r), request_id: r.request_id() })).await?;
     node_id(answer.node_id)
 }
 
 pub(super) async fn undrain(call: Call) -> Answer {
-    let answer: pb::UndrainNodeResponse = call.call_rpc(|r| Ok(pb::UndrainNodeRequest { node: node(r) })).await?;
+    let answer: pb::UndrainNodeResponse =
+        call.call_rpc(|r| Ok(pb::UndrainNodeRequest { node: node(r), request_id: r.request_id() })).await?;
     node_id(answer.node_id)
 }
 
 pub(super) async fn remove(call: Call) -> Answer {
-    let answer: pb::RemoveNodeResponse = call.call_rpc(|r| Ok(pb::RemoveNodeRequest { node: node(r) })).await?;
+    let answer: pb::RemoveNodeResponse =
+        call.call_rpc(|r| Ok(pb::RemoveNodeRequest { node: node(r), request_id: r.request_id() })).await?;
     node_id(answer.node_id)
 }
 
@@ -70,12 +73,13 @@ pub(super) async fn moves(call: Call) -> Answer {
 }
 
 pub(super) async fn pause(call: Call) -> Answer {
-    let _: pb::PauseMovesResponse = call.call_rpc(|_| Ok(pb::PauseMovesRequest {})).await?;
+    let _: pb::PauseMovesResponse = call.call_rpc(|r| Ok(pb::PauseMovesRequest { request_id: r.request_id() })).await?;
     Ok(json_response(&json!({ "paused": true })))
 }
 
 pub(super) async fn resume(call: Call) -> Answer {
-    let _: pb::ResumeMovesResponse = call.call_rpc(|_| Ok(pb::ResumeMovesRequest {})).await?;
+    let _: pb::ResumeMovesResponse =
+        call.call_rpc(|r| Ok(pb::ResumeMovesRequest { request_id: r.request_id() })).await?;
     Ok(json_response(&json!({ "paused": false })))
 }
 
@@ -88,7 +92,7 @@ struct GroupCount {
 pub(super) async fn set_group_count(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
         let GroupCount { group_count } = rest_request.json()?;
-        Ok(pb::SetGroupCountRequest { group_count })
+        Ok(pb::SetGroupCountRequest { group_count, request_id: rest_request.request_id() })
     };
     let _: pb::SetGroupCountResponse = call.call_rpc(make).await?;
     Ok(json_response(&json!({})))

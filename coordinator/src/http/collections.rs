@@ -86,14 +86,17 @@ struct ChangedSettings {
 pub(super) async fn update(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
         let ChangedSettings { picture_url, expiry_attribute } = rest_request.json()?;
-        Ok(pb::UpdateCollectionRequest { name: rest_request.collection(), picture_url, expiry_attribute })
+        let (name, request_id) = (rest_request.collection(), rest_request.request_id());
+        Ok(pb::UpdateCollectionRequest { name, picture_url, expiry_attribute, request_id })
     };
     let answer: pb::UpdateCollectionResponse = call.call_rpc(make).await?;
     Ok(json_response(&collection(answer.collection.as_ref(), false)))
 }
 
 pub(super) async fn delete(call: Call) -> Answer {
-    let make = |rest_request: &RestRequest| Ok(pb::DeleteCollectionRequest { name: rest_request.collection() });
+    let make = |rest_request: &RestRequest| {
+        Ok(pb::DeleteCollectionRequest { name: rest_request.collection(), request_id: rest_request.request_id() })
+    };
     let _: pb::DeleteCollectionResponse = call.call_rpc(make).await?;
     Ok(json_response(&json!({})))
 }

@@ -15,7 +15,7 @@ pub(super) const NEW_IMAGES: &str = r#"{"images": [{"id": "a.jpg", "picture": "/
     "price": 5}}, {"id": "b.jpg", "embedding": [0.6, 0.8]}]}"#;
 pub(super) const IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"]}"#;
 pub(super) const GET_IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"], "embedding": false, "thumbnail": false}"#;
-pub(super) const FILTER: &str = r#"{"filter": "price < 10", "allow_unknown_attributes": false}"#;
+pub(super) const FILTER: &str = r#"{"filter": "price < 10", "allow_unknown_attributes": false, "collection_uid": 7}"#;
 pub(super) const QUERY: &str = r#"[{"text": "a ship on the sea", "k": 50, "filter": "price < 10", "min_score": 0.5,
     "accuracy": 1.5, "group_by": "product", "group_size": 1, "attributes": true}, {"like": "a.jpg"}, {"picture": "/9j/"},
     {"embedding": [0.6, 0.8]}, {"parts": [{"like": "a.jpg"}, {"text": "snow", "weight": -0.5}, {"picture": "/9j/"},
@@ -58,7 +58,7 @@ pub(super) const PAGE_OF_IMAGES: &str = r#"{"images": [{"id": "a.jpg", "attribut
     "unknown_attributes": ["colur"]}"#;
 pub(super) const DELETED: &str = r#"{"deleted_count": 1}"#;
 pub(super) const DELETED_MATCHING: &str =
-    r#"{"deleted_count": 1, "remaining_count": 0, "unknown_attributes": ["colur"]}"#;
+    r#"{"deleted_count": 1, "remaining_count": 2, "collection_uid": 7, "unknown_attributes": ["colur"]}"#;
 pub(super) const COUNTS: &str = r#"{"image_count": 3, "attributes": {"colour": {"values": [{"value": "red", "image_count": 2},
     {"value": 5, "image_count": 1}, {"value": 0.5, "image_count": 1}, {"value": true, "image_count": 1},
     {"value": {"time": "2024-05-01T12:00:00Z"}, "image_count": 1}], "truncated": false}}, "unknown_attributes": ["colur"]}"#;

@@ -21,6 +21,7 @@ use super::failure::RestError;
 use super::form::Form;
 use super::request::RestRequest;
 use super::response::{Answer, cached_response, json_response, write_response};
+use super::routes::COMMON_PARAMETERS;
 use crate::json::hex;
 
 #[derive(Debug, Default, Deserialize)]
@@ -97,8 +98,12 @@ fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
         None if rest_request.is_json() => rest_request.json::<NewImage>()?.message("")?,
         None => picture("", rest_request.body.clone()),
     };
+    if !image.id.is_empty() && image.id != rest_request.id() {
+        return Err(ApiError::field("id", "differs from the id in the path: leave it out"));
+    }
     image.id = rest_request.id();
-    add_attributes(&mut image, &rest_request.query)?;
+    let is_attribute = |(name, _): &&(String, String)| !COMMON_PARAMETERS.contains(&name.as_str());
+    add_attributes(&mut image, rest_request.query.iter().filter(is_attribute))?;
     add_attributes(&mut image, rest_request.form.iter().flat_map(|form| &form.texts))?;
     Ok(image)
 }
@@ -242,6 +247,7 @@ pub(super) async fn get_many(call: Call) -> Answer {
             ids,
             include_embedding: embedding,
             include_thumbnail: thumbnail,
+            collection_uid: 0,
             consistency: rest_request.consistency()?,
             session_tokens: rest_request.session_tokens()?,
         })
@@ -255,6 +261,7 @@ async fn delete_all(call: Call, ids: fn(&RestRequest) -> Result<Vec<String>, Api
         Ok(pb::DeleteImagesRequest {
             collection: rest_request.collection(),
             ids: ids(rest_request)?,
+            collection_uid: 0,
             request_id: rest_request.request_id(),
         })
     };

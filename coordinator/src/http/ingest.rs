@@ -10,6 +10,7 @@ use bytes::BytesMut;
 use futures::{StreamExt, stream};
 use omma_common::error::ApiError;
 use omma_common::fair::QuotaGuard;
+use omma_common::ids::check_request_id;
 use omma_common::serve::ConnectInfo;
 use omma_proto::v1 as pb;
 use serde::Deserialize;
@@ -34,6 +35,8 @@ struct Lines {
     number: u64,
     ended: bool,
     collection: String,
+    /// The header `Idempotency-Key`; may be empty.
+    key: String,
     /// For the errors of lines that are no images.
     errors: mpsc::Sender<Value>,
 }
@@ -96,6 +99,7 @@ impl Lines {
                         collection,
                         sequence,
                         image: Some(image),
+                        request_id: request_id_of_line(&self.key, sequence),
                         ..Default::default()
                     });
                 }
@@ -108,8 +112,18 @@ impl Lines {
     }
 }
 
+/// Each line is a write of its own, and has the same request id whenever the body is sent again.
+fn request_id_of_line(key: &str, line: u64) -> String {
+    if key.is_empty() {
+        return String::new();
+    }
+    blake3::Hasher::new().update(&line.to_le_bytes()).update(key.as_bytes()).finalize().to_hex()[..32].to_owned()
+}
+
 pub(super) async fn ingest(call: Call) -> Answer {
     let Call { gateway, rpc, connection, rest_request, body } = call;
+    let key = rest_request.request_id();
+    check_request_id(&key).map_err(|problem| ApiError::field("request_id", problem))?;
     let (errors, refused) = mpsc::channel(16);
     let lines = Lines {
         gateway: gateway.clone(),
@@ -120,6 +134,7 @@ pub(super) async fn ingest(call: Call) -> Answer {
         number: 0,
         ended: false,
         collection: rest_request.collection(),
+        key,
         errors,
     };
     let images = stream::unfold(lines, |mut lines| async move { lines.next_image().await.map(|image| (image, lines)) });

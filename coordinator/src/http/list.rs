@@ -102,19 +102,24 @@ pub(super) async fn count(call: Call) -> Answer {
 struct Matching {
     filter: Option<String>,
     allow_unknown_attributes: bool,
+    collection_uid: u64,
 }
 
 pub(super) async fn delete(call: Call) -> Answer {
     let unknown = UnknownAttributes::new(&call);
     let noted = unknown.clone();
     let make = move |rest_request: &RestRequest| {
-        let Matching { filter, allow_unknown_attributes } = rest_request.json()?;
+        let Matching { filter, allow_unknown_attributes, collection_uid } = rest_request.json()?;
         let (collection, filter) = (rest_request.collection(), parsed_filter(filter, "")?);
         noted.remember(filter.as_ref());
-        Ok(pb::DeleteMatchingImagesRequest { collection, filter, allow_unknown_attributes })
+        let request_id = rest_request.request_id();
+        Ok(pb::DeleteMatchingImagesRequest { collection, filter, allow_unknown_attributes, collection_uid, request_id })
     };
     let answer: pb::DeleteMatchingImagesResponse = call.call_rpc(make).await?;
     let mut counts = json!({ "deleted_count": answer.deleted_count, "remaining_count": answer.remaining_count });
+    if answer.remaining_count > 0 {
+        counts["collection_uid"] = json!(answer.collection_uid);
+    }
     if answer.deleted_count + answer.remaining_count == 0 {
         unknown.add_to(&mut counts).await;
     }

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use axum::body::Body;
 use axum::http::Response;
+use omma_common::limits::MAX_REQUEST_ID_BYTES;
 use serde_json::{Value, json};
 
 use super::examples::{JPEG, RESULTS};
@@ -44,10 +45,12 @@ fn operation(route: &Route, protocol: &Protocol) -> Value {
     let parameter = |name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } });
     let asked = route.parameters.unwrap_or_default().iter().chain(&COMMON_PARAMETERS);
     let asked = asked.map(|name| json!({ "name": name, "in": "query", "schema": { "type": parameter_type(name) } }));
+    let key = json!({ "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "maxLength": MAX_REQUEST_ID_BYTES } });
+    let key = protocol.fields(request).contains_key("request_id").then_some(key);
     let mut operation = json!({
         "operationId": route.name.replace("::", "_"),
         "description": description,
-        "parameters": names.map(parameter).chain(asked).collect::<Vec<_>>(),
+        "parameters": names.map(parameter).chain(asked).chain(key).collect::<Vec<_>>(),
         "responses": {
             "200": { "description": "Done.", "content": answer_content(route, protocol, answer) },
             "default": {

@@ -72,7 +72,9 @@ impl RestRequest {
 
     /// The header `Idempotency-Key`: a retry with the same key has no second effect.
     pub(super) fn request_id(&self) -> String {
-        self.headers.get("idempotency-key").and_then(|id| id.to_str().ok()).unwrap_or_default().to_owned()
+        // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.
+        let keys = self.headers.get_all("idempotency-key").iter().map(|key| String::from_utf8_lossy(key.as_bytes()));
+        keys.collect::<Vec<_>>().join(", ")
     }
 
     /// The consistency level, from `?consistency=`.

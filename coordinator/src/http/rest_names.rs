@@ -3,13 +3,14 @@
 use super::routes::ROUTES;
 
 /// Names that differ, in gRPC and in REST.
-const FIELDS: [(&str, &str); 7] = [
+const FIELDS: [(&str, &str); 8] = [
     ("mixture.parts", "parts"),
     ("mixture", "parts"),
     ("image_id", "like"),
     ("group_by.attribute", "group_by"),
     ("group_by.max_hits", "group_size"),
     ("id_prefix", "prefix"),
+    ("request_id", "Idempotency-Key"),
     ("order.attribute", "order_by"),
 ];
 

@@ -1,6 +1,6 @@
 //! The table of all routes, each with its RPC. The router, the OpenAPI document and a test of access rights use it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use axum::Router;
 use axum::body::Body;
@@ -39,6 +39,8 @@ pub(super) struct Route {
 
 /// Parameters that every route allows.
 pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"];
+/// The one parameter that may be repeated.
+const LIST_PARAMETER: &str = "by";
 
 const PAGE: Option<&[&str]> = Some(&["page_size", "page_token"]);
 const NONE: Option<&[&str]> = Some(&[]);
@@ -174,14 +176,29 @@ async fn answer(route: &Route, gateway: Gateway, request: Request<Body>) -> Answ
     (route.answer)(Call { gateway, rpc: route.rpc, connection, rest_request, body }).await
 }
 
-/// Refuses names that are neither among `known` nor [`COMMON_PARAMETERS`]; `None`: all are known.
+/// Refuses names that are neither among `known` nor [`COMMON_PARAMETERS`], and names that are repeated. `None`: all others
+/// are attributes, whose repetitions make a list.
 pub(super) fn check_parameters<'a>(
-    mut names: impl Iterator<Item = &'a String>,
+    names: impl Iterator<Item = &'a String>,
     known: Option<&[&str]>,
 ) -> Result<(), ApiError> {
-    let Some(known) = known else { return Ok(()) };
-    let is_unknown = |name: &&String| !known.contains(&name.as_str()) && !COMMON_PARAMETERS.contains(&name.as_str());
-    let Some(name) = names.find(is_unknown) else { return Ok(()) };
-    let all = [known, &COMMON_PARAMETERS].concat().join(", ");
-    Err(ApiError::field(name, format!("is not a parameter of this path; allowed are {all}")))
+    let options = [known.unwrap_or_default(), &COMMON_PARAMETERS].concat();
+    let mut seen = HashSet::new();
+    for name in names {
+        let is_option = options.contains(&name.as_str());
+        if !is_option && known.is_some() {
+            let all = options.join(", ");
+            return Err(ApiError::field(name, format!("is not a parameter of this path; allowed are {all}")));
+        }
+        if is_option && name != LIST_PARAMETER && !seen.insert(name) {
+            return Err(repeated(name));
+        }
+    }
+    Ok(())
+}
+
+/// The error for a parameter that has several values.
+pub(super) fn repeated(name: &str) -> ApiError {
+    let advice = if name == "filter" { "join the conditions with \"and\"" } else { "give it once" };
+    ApiError::field(name, format!("is given more than once: {advice}"))
 }

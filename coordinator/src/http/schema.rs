@@ -43,11 +43,23 @@ pub(super) fn schema<'a>(examples: impl Iterator<Item = &'a Value>, comments: &H
     schema
 }
 
+/// The schema of an attribute's value, of any type.
+fn attribute() -> Value {
+    json!({
+        "type": ["string", "number", "boolean", "array", "object"],
+        "items": { "type": "string" },
+        "properties": { "time": { "type": "string", "format": "date-time" } },
+    })
+}
+
 fn properties(fields: BTreeMap<&str, Vec<&Value>>, comments: &HashMap<String, String>) -> Value {
     let property = |(name, values): (&str, Vec<&Value>)| {
         let maps: Vec<_> = values.iter().filter_map(|value| value.as_object()).flat_map(Map::values).collect();
         let mut property = match name {
-            // Its keys are names that users choose.
+            // The keys of these maps are names that users choose. Only counts have "truncated".
+            "attributes" if maps.iter().any(|value| value.get("truncated").is_none()) => {
+                json!({ "type": "object", "additionalProperties": attribute() })
+            }
             "attributes" if !maps.is_empty() => {
                 json!({ "type": "object", "additionalProperties": schema(maps.into_iter(), comments) })
             }
@@ -129,7 +141,7 @@ mod tests {
         assert_eq!(schema["properties"]["k"], json!({ "type": "number", "description": "How many." }));
         let items = &schema["properties"]["of"]["items"]["properties"];
         assert_eq!(items, &json!({ "a": { "type": "string" }, "b": { "type": "null" } }));
-        assert_eq!(schema["properties"]["attributes"]["additionalProperties"], json!({ "type": "boolean" }));
+        assert_eq!(schema["properties"]["attributes"]["additionalProperties"], attribute());
     }
 
     #[test]

@@ -16,7 +16,7 @@ use super::failure::RestError;
 use super::images::decoded;
 use super::request::RestRequest;
 use super::response::{Answer, json_response};
-use super::routes::{SEARCH, check_parameters};
+use super::routes::{SEARCH, check_parameters, repeated};
 use super::unknown_attributes::UnknownAttributes;
 
 /// Most bytes of a filter's text. Names and values may have [`MAX_FILTER_BYTES`], and there are operators between them.
@@ -147,11 +147,16 @@ pub(super) fn parsed_filter(text: Option<String>, path: &str) -> Result<Option<p
 /// string, too; those of the body count more.
 fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     if let Some(form) = &rest_request.form {
-        check_parameters(form.texts.iter().map(|(name, _)| name), SEARCH)?;
+        check_parameters(rest_request.query.iter().chain(&form.texts).map(|(name, _)| name), SEARCH)?;
     }
     let mut wanted = JsonQuery::of_query(rest_request)?;
     if rest_request.is_json() {
-        wanted = rest_request.json::<JsonQuery>()?.or(wanted);
+        let body = rest_request.json::<JsonQuery>()?;
+        // To ignore one of two filters would find images that the client has excluded.
+        if body.filter.is_some() && wanted.filter.is_some() {
+            return Err(repeated("filter"));
+        }
+        wanted = body.or(wanted);
     }
     let include_attributes = wanted.attributes;
     let mut query = wanted.message("")?;

@@ -154,6 +154,8 @@ async fn errors_name_what_is_wrong_in_a_body() {
         ("search", r#"{"like": "a", "filter": "price <"}"#, 400, "filter"),
         ("search", r#"{"like": "a", "picture": ""}"#, 400, "like"),
         ("search", r#"{"lik": "a"}"#, 400, "lik"),
+        ("search?k=1&k=2", r#"{"like": "a"}"#, 400, "k is given more than once"),
+        ("search?filter=a%3D1", r#"{"like": "a", "filter": "b = 1"}"#, 400, "filter is given more than once"),
         ("images", r#"{"images": [{"id": "a", "picture": "!"}]}"#, 400, "images[0].picture"),
         ("images", r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#, 400, "null"),
         ("delete", "[", 400, "body"),

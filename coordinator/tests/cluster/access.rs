@@ -95,19 +95,23 @@ impl As<'_> {
             }
             "GetCollection" => collections.get_collection(pb::GetCollectionRequest { name: c() }).await.map(drop),
             "ListCollections" => collections.list_collections(pb::ListCollectionsRequest::default()).await.map(drop),
-            "DeleteCollection" => {
-                collections.delete_collection(pb::DeleteCollectionRequest { name: c() }).await.map(drop)
-            }
+            "DeleteCollection" => collections
+                .delete_collection(pb::DeleteCollectionRequest { name: c(), ..Default::default() })
+                .await
+                .map(drop),
             "UpdateCollection" => {
                 let request = pb::UpdateCollectionRequest { name: c(), ..Default::default() };
                 collections.update_collection(request).await.map(drop)
             }
             "SetAlias" => {
-                let request = pb::SetAliasRequest { name: format!("{collection}-alias"), collection: c() };
+                let request =
+                    pb::SetAliasRequest { name: format!("{collection}-alias"), collection: c(), ..Default::default() };
                 collections.set_alias(request).await.map(drop)
             }
             "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
-            "DeleteAlias" => collections.delete_alias(pb::DeleteAliasRequest { name: c() }).await.map(drop),
+            "DeleteAlias" => {
+                collections.delete_alias(pb::DeleteAliasRequest { name: c(), ..Default::default() }).await.map(drop)
+            }
             "PutImages" => {
                 let request = pb::PutImagesRequest { collection: c(), ..Default::default() };
                 images.put_images(request).await.map(drop)
@@ -155,10 +159,15 @@ impl As<'_> {
         match rpc {
             "GetClusterStatus" => cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.map(drop),
             // The node does not exist: a denied call must fail before the node is looked up.
-            "DrainNode" => cluster.drain_node(pb::DrainNodeRequest { node: "1:1".into() }).await.map(drop),
-            "UndrainNode" => cluster.undrain_node(pb::UndrainNodeRequest { node: "1:1".into() }).await.map(drop),
+            "DrainNode" => {
+                cluster.drain_node(pb::DrainNodeRequest { node: "1:1".into(), ..Default::default() }).await.map(drop)
+            }
+            "UndrainNode" => cluster
+                .undrain_node(pb::UndrainNodeRequest { node: "1:1".into(), ..Default::default() })
+                .await
+                .map(drop),
             "RemoveNode" => {
-                let request = pb::RemoveNodeRequest { node: "1:1".into() };
+                let request = pb::RemoveNodeRequest { node: "1:1".into(), ..Default::default() };
                 cluster.remove_node(request).await.map(drop)
             }
             "PauseMoves" => cluster.pause_moves(pb::PauseMovesRequest::default()).await.map(drop),
@@ -273,7 +282,7 @@ async fn an_alias_gives_no_rights_and_takes_none() {
         with(&all).call("CreateCollection", name).await.unwrap();
     }
     let set = async |header: &str, name: &str, collection: &str| {
-        let request = pb::SetAliasRequest { name: name.into(), collection: collection.into() };
+        let request = pb::SetAliasRequest { name: name.into(), collection: collection.into(), ..Default::default() };
         CollectionServiceClient::new(with(header).link()).set_alias(request).await.map(drop)
     };
     let denied = Some(Reason::PermissionDenied);

@@ -27,7 +27,7 @@ fn other_client(cluster: &Cluster) -> Clients {
 
 fn ingest(sequence: u64, id: &str) -> pb::IngestImagesRequest {
     let image = Some(vector(id, [1.0; 4]));
-    pb::IngestImagesRequest { collection: "c".into(), sequence, image, request_id: String::new() }
+    pb::IngestImagesRequest { collection: "c".into(), sequence, image, request_id: String::new(), ..Default::default() }
 }
 
 pub(crate) async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {

@@ -38,7 +38,7 @@ async fn collections_come_and_go() {
     assert_eq!(names, ["c", "d", "e"]);
 
     clients.put(vec![vector("a", [1.0; 4])]).await.unwrap();
-    let delete = |name: &str| pb::DeleteCollectionRequest { name: name.into() };
+    let delete = |name: &str| pb::DeleteCollectionRequest { name: name.into(), ..Default::default() };
     clients.collections.delete_collection(delete("c")).await.unwrap();
     assert_eq!(cluster.state.lock().dropped.len(), 3);
     let error = clients.put(vec![vector("a", [1.0; 4])]).await.unwrap_err();
@@ -52,7 +52,7 @@ async fn an_alias_stands_for_its_collection() {
     let (_cluster, mut clients) = ready().await;
     clients.create("d").await;
     let mut set = async |collection: &str| {
-        let request = pb::SetAliasRequest { name: "live".into(), collection: collection.into() };
+        let request = pb::SetAliasRequest { name: "live".into(), collection: collection.into(), ..Default::default() };
         clients.collections.set_alias(request).await.map(|answer| answer.into_inner().previous_collection)
     };
     assert_eq!(set("c").await.unwrap(), "");
@@ -65,17 +65,21 @@ async fn an_alias_stands_for_its_collection() {
     let get = pb::GetCollectionRequest { name: "live".into() };
     assert_eq!(clients.collections.get_collection(get).await.unwrap().into_inner().collection.unwrap().name, "c");
 
-    let delete = pb::DeleteCollectionRequest { name: "c".into() };
+    let delete = pb::DeleteCollectionRequest { name: "c".into(), ..Default::default() };
     let error = clients.collections.delete_collection(delete.clone()).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionInUse));
     assert!(error.message().contains("\"live\""), "{error:?}");
-    let switch = pb::SetAliasRequest { name: "live".into(), collection: "d".into() };
+    let switch = pb::SetAliasRequest { name: "live".into(), collection: "d".into(), ..Default::default() };
     let before = clients.collections.set_alias(switch).await.unwrap().into_inner().previous_collection;
     assert_eq!(before, "c");
     let found = clients.find(direction([1.0; 4]), |r| r.collection = "live".into()).await.unwrap();
     assert!(found.hits.is_empty());
     clients.collections.delete_collection(delete).await.unwrap();
-    clients.collections.delete_alias(pb::DeleteAliasRequest { name: "live".into() }).await.unwrap();
+    clients
+        .collections
+        .delete_alias(pb::DeleteAliasRequest { name: "live".into(), ..Default::default() })
+        .await
+        .unwrap();
     let error = clients.find(direction([1.0; 4]), |r| r.collection = "live".into()).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionNotFound));
 }
@@ -89,7 +93,11 @@ async fn a_deletion_that_was_broken_off_is_ended_by_the_next_call() {
         state.metadata.version += 1;
         state.dropped.push((1, 1));
     }
-    clients.collections.delete_collection(pb::DeleteCollectionRequest { name: "c".into() }).await.unwrap();
+    clients
+        .collections
+        .delete_collection(pb::DeleteCollectionRequest { name: "c".into(), ..Default::default() })
+        .await
+        .unwrap();
     assert!(cluster.state.lock().metadata.collections.is_empty());
 }
 
@@ -97,7 +105,11 @@ async fn a_deletion_that_was_broken_off_is_ended_by_the_next_call() {
 async fn a_group_that_comes_while_a_collection_is_deleted_drops_it_too() {
     let (cluster, mut clients) = ready().await;
     cluster.state.lock().grows_on_drop = true;
-    clients.collections.delete_collection(pb::DeleteCollectionRequest { name: "c".into() }).await.unwrap();
+    clients
+        .collections
+        .delete_collection(pb::DeleteCollectionRequest { name: "c".into(), ..Default::default() })
+        .await
+        .unwrap();
     let state = cluster.state.lock();
     let mut dropped: Vec<u32> = state.dropped.iter().map(|(group, _)| *group).collect();
     dropped.sort_unstable();

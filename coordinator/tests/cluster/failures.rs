@@ -109,7 +109,12 @@ async fn a_deletion_is_refused_only_if_nothing_was_deleted() {
     let ids = vec![cluster.id_in(1, 0), cluster.id_in(2, 0)];
     clients.put(ids.iter().map(|id| vector(id, [1.0; 4])).collect()).await.unwrap();
     let delete = || {
-        let request = pb::DeleteImagesRequest { collection: "c".into(), ids: ids.clone(), request_id: "same".into() };
+        let request = pb::DeleteImagesRequest {
+            collection: "c".into(),
+            ids: ids.clone(),
+            request_id: "same".into(),
+            ..Default::default()
+        };
         let mut request = Request::new(request);
         request.set_timeout(Duration::from_millis(1500));
         request

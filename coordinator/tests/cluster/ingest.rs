@@ -16,7 +16,13 @@ use crate::clients::{Clients, picture, ready, vector};
 use crate::support::Cluster;
 
 fn ingest(collection: &str, sequence: u64, image: pb::NewImage) -> pb::IngestImagesRequest {
-    pb::IngestImagesRequest { collection: collection.into(), sequence, image: Some(image), request_id: String::new() }
+    pb::IngestImagesRequest {
+        collection: collection.into(),
+        sequence,
+        image: Some(image),
+        request_id: String::new(),
+        ..Default::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -46,7 +46,7 @@ impl MetadataService for FakeNode {
         let outcome = apply(metadata, request.into_inner().command.unwrap().command.unwrap());
         metadata.version += 1;
         let version = metadata.version;
-        let outcome = node::MetadataOutcome { outcome: Some(outcome), version };
+        let outcome = node::MetadataOutcome { outcome: Some(outcome), version, first_command: None };
         Ok(Response::new(node::ProposeMetadataResponse { outcome: Some(outcome) }))
     }
 

@@ -11,8 +11,10 @@ use prost::Message;
 use tokio::sync::oneshot;
 use tonic::{Code, Status};
 
-use super::super::{put, request_id_or_new, validate};
+use super::super::request_id::WriteId;
+use super::super::{put, validate};
 use super::PreviousWrite;
+use super::destination::Destination;
 use crate::access::may_have_taken_effect;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
@@ -38,64 +40,63 @@ pub(super) fn copy_picture(message: &mut pb::IngestImagesRequest) {
     }
 }
 
-/// Writes an image into the collection of this name, after the previous write of the same id. The next one waits until
+/// The answer to the write of one image, and the uid of its collection.
+pub(super) type Written = (pb::PutImagesResponse, u64);
+
+/// Writes an image into its collection, after the previous write of the same id. The next one waits until
 /// `_ended` is dropped.
 pub(super) async fn write_image(
     context: Context,
-    name: Arc<str>,
+    destination: Arc<Destination>,
     message: pb::IngestImagesRequest,
     before: Option<PreviousWrite>,
     _ended: oneshot::Sender<()>,
-) -> Result<pb::PutImagesResponse, ApiError> {
+) -> Result<Written, ApiError> {
     let (context, deadline) = (&context, context.deadline);
     let put = async {
         if let Some(before) = before {
             // The sender is only ever dropped, so this is always an error.
             let _ = before.await;
         }
-        validate::request_id(&message.request_id)?;
+        let write = WriteId::new(context, &destination.name, &message.request_id)?;
         let image = message.image.as_ref().ok_or_else(|| ApiError::field("image", "must be set"))?;
-        let request_id = &request_id_or_new(&message.request_id);
-        let mut collection = context.collection(&name).await?;
+        let mut collection = destination.collection(context).await?;
         let mut put = loop {
-            match put_into(context, &collection, image.clone(), request_id).await {
+            match put_into(context, &collection, image.clone(), &write).await {
                 Ok(put) => break put,
-                Err(error) => collection = context.recreated_collection(&name, &collection, error).await?,
+                Err(error) => collection = destination.recreated_collection(context, &collection, error).await?,
             }
         };
+        destination.confirm();
         for result in &mut put.results {
             result.error = result.error.take().map(|error| with_field_path(error, "image"));
         }
-        Ok::<_, ApiError>(put)
+        Ok::<_, ApiError>((put, collection.entry.uid))
     };
     deadline.run("the write of an image", put).await.and_then(|put| put)
 }
 
 /// Builds the answer for the client.
-pub(super) fn answered(
-    sequence: u64,
-    id: String,
-    put: Result<pb::PutImagesResponse, ApiError>,
-) -> pb::IngestImagesResponse {
-    let (result, session_token) = match put {
-        Ok(mut put) => (put.results.pop().unwrap_or_default(), put.session_token),
-        Err(error) => (pb::PutResult { error: Some(error.to_rpc_status()), ..Default::default() }, None),
+pub(super) fn answered(sequence: u64, id: String, put: Result<Written, ApiError>) -> pb::IngestImagesResponse {
+    let (result, session_token, collection_uid) = match put {
+        Ok((mut put, uid)) => (put.results.pop().unwrap_or_default(), put.session_token, uid),
+        Err(error) => (pb::PutResult { error: Some(error.to_rpc_status()), ..Default::default() }, None, 0),
     };
-    pb::IngestImagesResponse { sequence, result: Some(pb::PutResult { id, ..result }), session_token }
+    pb::IngestImagesResponse { sequence, result: Some(pb::PutResult { id, ..result }), session_token, collection_uid }
 }
 
 pub(in crate::api) async fn put_into(
     context: &Context,
     collection: &Collection,
     mut image: pb::NewImage,
-    request_id: &str,
+    write: &WriteId,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     validate::image("image", &mut image, collection, &context.coordinator.limits)?;
     if matches!(image.content, Some(Content::Picture(_))) {
         let map = context.cluster().map().await?;
         validate::encodable("image.picture", collection, map.encoder_space.as_ref())?;
     }
-    put::put(context, collection, &[image], request_id).await
+    put::put(context, collection, &[image], write).await
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::InvalidName;
+use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
 use omma_common::vector;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
@@ -43,6 +44,7 @@ pub(crate) fn image(
     new_id(&format!("{path}.id"), &image.id, limits)?;
     attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
     list_strings(&format!("{path}.attributes"), &image.attributes, limits)?;
+    name_lengths(&format!("{path}.attributes"), &image.attributes)?;
     match &mut image.content {
         None => Err(ApiError::field(path, "has neither a picture nor an embedding")),
         Some(Content::Picture(bytes)) => picture(&format!("{path}.picture"), bytes, limits),
@@ -89,10 +91,11 @@ pub(crate) fn attributes(
     let bytes = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
     at_most(field, ["is", "bytes large"], bytes, "max-attribute-bytes", limits.max_attribute_bytes)?;
     for (name, value) in attributes {
-        attribute_name(name).map_err(|_| {
+        // The length is left to `name_lengths`.
+        if name.is_empty() || name.contains(char::is_control) {
             let problem = format!("has the name {name:?}; allowed are names without control characters, not empty");
-            ApiError::field(field, problem)
-        })?;
+            return Err(ApiError::field(field, problem));
+        }
         attribute(value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
     }
     Ok(())
@@ -113,13 +116,10 @@ pub(crate) fn list_strings(
     at_most(field, ["has", "strings in its lists"], strings, "max-list-strings", limits.max_list_strings)
 }
 
-/// Checks an attribute's name. The error continues the sentence "the name …".
-pub(crate) fn attribute_name(name: &str) -> Result<(), &'static str> {
-    match name.chars().any(char::is_control) {
-        _ if name.is_empty() => Err("must not be empty"),
-        true => Err("must not hold control characters"),
-        false => Ok(()),
-    }
+/// Checks the length of the names of a new image's attributes. Images from a backup are exempt, as from `list_strings`.
+fn name_lengths(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    let longest = attributes.keys().map(String::len).max().unwrap_or(0);
+    at_most(field, ["has a name of", "bytes"], longest, "attribute name bytes", MAX_ATTRIBUTE_NAME_BYTES)
 }
 
 /// Checks an attribute's value. The error continues the sentence "the value …".

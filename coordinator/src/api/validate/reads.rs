@@ -5,9 +5,13 @@ use omma_common::limits::DEFAULT_K;
 use omma_common::session::Session;
 use omma_proto::v1::{Consistency, GroupBy, SessionToken};
 
-use super::{attribute_name, count};
+use super::{at_most, attribute_name, bytes_at_most, count};
 use crate::config::Limits;
 use crate::scatter::freshness::Freshness;
+
+/// Most session tokens of one read, and most bytes of all of them.
+const MAX_SESSION_TOKENS: usize = 10_000;
+const MAX_SESSION_TOKEN_BYTES: usize = 1 << 20;
 
 /// Checks the number of queries in a batch.
 pub(crate) fn query_count(queries: usize, limits: &Limits) -> Result<(), ApiError> {
@@ -48,7 +52,7 @@ pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>
 /// The limit of hits per value; 0 means 1.
 pub(crate) fn group_by(field: &str, by: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
     let Some(GroupBy { attribute, max_hits }) = by else { return Ok(None) };
-    attribute_name(&attribute).map_err(|problem| ApiError::field(format!("{field}.attribute"), problem))?;
+    attribute_name(&format!("{field}.attribute"), &attribute)?;
     let max_hits = k(&format!("{field}.max_hits"), max_hits.max(1), limits)? as u32;
     Ok(Some(GroupBy { attribute, max_hits }))
 }
@@ -57,6 +61,9 @@ pub(crate) fn group_by(field: &str, by: Option<GroupBy>, limits: &Limits) -> Res
 pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Freshness, ApiError> {
     let consistency = Consistency::try_from(consistency)
         .map_err(|_| ApiError::field("consistency", format!("is {consistency}, which is not a consistency level")))?;
+    at_most("session_tokens", ["has", "entries"], tokens.len(), "session tokens", MAX_SESSION_TOKENS)?;
+    let bytes = tokens.iter().map(|token| token.value.len()).sum();
+    bytes_at_most("session_tokens", bytes, "session token bytes", MAX_SESSION_TOKEN_BYTES)?;
     let session = Session::from_tokens(tokens).map_err(|problem| ApiError::field("session_tokens", problem))?;
     Ok(Freshness {
         consistency: if consistency == Consistency::Unspecified { Consistency::Linearizable } else { consistency },
