@@ -2,13 +2,14 @@
 
 use omma_proto::v1::{Alias, DeleteAliasRequest, ListAliasesRequest, SetAliasRequest, SetAliasResponse};
 
-use crate::call::Omma;
+use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 impl Omma {
     /// Creates an alias, or switches it to another collection in one step. Returns which collection had it before.
     pub async fn set_alias(&self, name: &str, collection: &str) -> Result<SetAliasResponse, ClientError> {
-        let request = SetAliasRequest { name: name.to_owned(), collection: collection.to_owned() };
+        let request =
+            SetAliasRequest { name: name.to_owned(), collection: collection.to_owned(), request_id: new_request_id() };
         let send = |request| async move { self.collections().set_alias(request).await };
         self.call("SetAlias", request, send).await
     }
@@ -19,10 +20,10 @@ impl Omma {
         Ok(self.call("ListAliases", ListAliasesRequest {}, send).await?.aliases)
     }
 
-    /// Deletes an alias, and not its collection. Never retried: a retry could delete a new alias of the same name.
+    /// Deletes an alias, and not its collection.
     pub async fn delete_alias(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteAliasRequest { name: name.to_owned() };
+        let request = DeleteAliasRequest { name: name.to_owned(), request_id: new_request_id() };
         let send = |request| async move { self.collections().delete_alias(request).await };
-        self.without_retries().call("DeleteAlias", request, send).await.map(drop)
+        self.call("DeleteAlias", request, send).await.map(drop)
     }
 }

@@ -19,7 +19,7 @@ use tracing::Instrument;
 use uuid::Uuid;
 
 use crate::connect::Builder;
-use crate::error::ClientError;
+use crate::error::{ClientError, Origin};
 use crate::retry::decide;
 use crate::session::Session;
 
@@ -27,6 +27,8 @@ use crate::session::Session;
 pub(crate) struct Settings {
     pub(crate) timeout: Duration,
     pub(crate) tries: u32,
+    /// Whether a server that cannot be reached is asked again until the deadline, whatever `tries` says.
+    pub(crate) waits_for_restart: bool,
     pub(crate) max_message_bytes: usize,
 }
 
@@ -89,13 +91,6 @@ impl Omma {
         other
     }
 
-    /// A handle that tries each call only once: for writes without a request id, which a retry could apply twice.
-    pub(crate) fn without_retries(&self) -> Self {
-        let mut other = self.clone();
-        other.settings.tries = 1;
-        other
-    }
-
     pub(crate) fn remember(&self, token: Option<&SessionToken>) {
         if let Some(session) = &self.session {
             session.record(token);
@@ -137,7 +132,7 @@ impl Omma {
         R: Future<Output = Result<Response<T>, Status>>,
     {
         let span = tracing::info_span!("call", otel.name = rpc, otel.kind = "client");
-        let Settings { timeout, tries: most_tries, .. } = self.settings;
+        let Settings { timeout, tries: most_tries, waits_for_restart, .. } = self.settings;
         let repeated = async move {
             let deadline = Deadline::after(timeout);
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
@@ -153,6 +148,8 @@ impl Omma {
                 let Some(error) = error else {
                     return Err(ClientError::deadline_exceeded(format!("no answer within {timeout:?}"), last));
                 };
+                let is_restarting = waits_for_restart && error.origin() == Origin::Transport;
+                let most_tries = if is_restarting { u32::MAX } else { most_tries };
                 let Some(wait) = decide(&error, tries, most_tries, backoff.next_wait(), deadline.left()) else {
                     return Err(error);
                 };

@@ -91,16 +91,21 @@ impl Omma {
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
         let CollectionChanges { expiry_attribute, picture_url } = changes;
-        let request = UpdateCollectionRequest { name: name.to_owned(), expiry_attribute, picture_url };
+        let request = UpdateCollectionRequest {
+            name: name.to_owned(),
+            expiry_attribute,
+            picture_url,
+            request_id: new_request_id(),
+        };
         let send = |request| async move { self.collections().update_collection(request).await };
         let response = self.call("UpdateCollection", request, send).await?;
         response.collection.ok_or_else(|| ClientError::malformed("collection"))
     }
 
-    /// Deletes a collection and all its images. Never retried: a retry could delete a new collection of the same name.
+    /// Deletes a collection and all its images.
     pub async fn delete_collection(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteCollectionRequest { name: name.to_owned() };
+        let request = DeleteCollectionRequest { name: name.to_owned(), request_id: new_request_id() };
         let send = |request| async move { self.collections().delete_collection(request).await };
-        self.without_retries().call("DeleteCollection", request, send).await.map(drop)
+        self.call("DeleteCollection", request, send).await.map(drop)
     }
 }

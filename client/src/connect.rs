@@ -43,6 +43,7 @@ impl Builder {
         let settings = Settings {
             timeout: Duration::from_secs(DEFAULT_DEADLINE_SECONDS),
             tries: 8,
+            waits_for_restart: true,
             max_message_bytes: MAX_MESSAGE_BYTES,
         };
         Self { endpoint: endpoint.into(), settings, trust: ServerTrust::default(), api_key: None }
@@ -69,9 +70,10 @@ impl Builder {
     }
 
     /// Most retries of a call; 7 by default, 0 for none. A busy server is asked again until the time limit, unless this
-    /// is 0.
+    /// is 0. Unless this is called, so is a server that was connected and cannot be reached any more: it may be restarting.
     pub fn retries(mut self, retries: u32) -> Self {
         self.settings.tries = retries.saturating_add(1);
+        self.settings.waits_for_restart = false;
         self
     }
 
@@ -95,7 +97,9 @@ impl Builder {
     /// Connects with the first call. Fails only if the endpoint is not a valid URI.
     pub fn connect_lazily(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
-        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), self.credentials()?, self.settings))
+        // There may never have been a server at this endpoint.
+        let settings = Settings { waits_for_restart: false, ..self.settings };
+        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), self.credentials()?, settings))
     }
 
     fn credentials(&self) -> Result<Credentials, ClientError> {

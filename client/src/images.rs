@@ -84,6 +84,7 @@ impl Omma {
     ) -> Result<Vec<Image>, ClientError> {
         let request = BatchGetImagesRequest {
             collection: collection.to_owned(),
+            collection_uid: 0,
             ids,
             include_embedding: options.include_embedding,
             include_thumbnail: options.include_thumbnail,
@@ -96,7 +97,8 @@ impl Omma {
 
     /// Deletes up to 1000 images; returns the number of those that existed.
     pub async fn delete_images(&self, collection: &str, ids: Vec<String>) -> Result<u32, ClientError> {
-        let request = DeleteImagesRequest { collection: collection.to_owned(), ids, request_id: new_request_id() };
+        let (collection, request_id) = (collection.to_owned(), new_request_id());
+        let request = DeleteImagesRequest { collection, ids, request_id, collection_uid: 0 };
         let send = |request| async move { self.images().delete_images(request).await };
         let response = self.call("DeleteImages", request, send).await?;
         self.remember(response.session_token.as_ref());

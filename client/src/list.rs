@@ -5,7 +5,7 @@ use omma_proto::v1::{
     ListImagesRequest, ListImagesResponse,
 };
 
-use crate::call::Omma;
+use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
 /// What to list. By default all images, ordered by id, without embeddings, 100 per page.
@@ -90,7 +90,8 @@ impl Omma {
     }
 
     /// Deletes all images that satisfy a filter; returns their number. Calls `progress` after each request with the
-    /// numbers of deleted and remaining images.
+    /// numbers of deleted and remaining images. If `collection` is an alias, all of them are in the collection that has it
+    /// at the beginning.
     pub async fn delete_matching(
         &self,
         collection: &str,
@@ -98,7 +99,8 @@ impl Omma {
         mut progress: impl FnMut(u64, u64),
     ) -> Result<u64, ClientError> {
         let (collection, filter) = (collection.to_owned(), Some(filter));
-        let mut request = DeleteMatchingImagesRequest { collection, filter, allow_unknown_attributes: false };
+        let mut request =
+            DeleteMatchingImagesRequest { collection, filter, request_id: new_request_id(), ..Default::default() };
         let mut deleted = 0;
         loop {
             let send = |request| async move { self.images().delete_matching_images(request).await };
@@ -111,6 +113,8 @@ impl Omma {
             }
             // All images that had an attribute of the filter may be gone by now.
             request.allow_unknown_attributes = true;
+            // In the same collection, a retry only does what the next call would do.
+            (request.collection_uid, request.request_id) = (answer.collection_uid, String::new());
         }
     }
 }

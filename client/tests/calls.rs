@@ -76,9 +76,8 @@ async fn unavailable_calls_are_retried_a_limited_number_of_times() {
     assert_eq!(error.reason(), Some(Reason::GroupUnavailable));
     assert_eq!(server.state.lock().faults.unavailable_calls, 997);
 
-    let once = omma.delete_collection("c").await.unwrap_err();
-    assert_eq!(once.reason(), Some(Reason::GroupUnavailable));
-    assert_eq!(server.state.lock().faults.unavailable_calls, 996, "a write without a request id is never repeated");
+    server.state.lock().faults.unavailable_calls = 3;
+    omma.delete_collection("c").await.unwrap();
 }
 
 #[tokio::test]

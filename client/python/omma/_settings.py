@@ -165,8 +165,10 @@ class RetryState:
         """Seconds until the deadline of the call."""
         return max(0.001, self._deadline - time.monotonic())
 
-    def next_delay(self, error: errors.OmmaError) -> float:
-        """Returns the seconds until the next attempt, or raises the error if there is none."""
+    def next_delay(self, error: errors.OmmaError, has_answered: bool = False) -> float:
+        """Returns the seconds until the next attempt, or raises the error if there is none. `has_answered`: the server has
+        answered an earlier call.
+        """
         if isinstance(error, errors.DeadlineError) and self._last_error:
             message = (
                 f"no answer within {self._settings.timeout:g} s; the previous attempt failed: {self._last_error.message}"
@@ -180,6 +182,8 @@ class RetryState:
         if delay >= self.time_left:
             raise error from None
         # A busy server is asked again until the deadline: most of its other clients will have been served by then.
-        self._retries_left -= error.reason not in _BUSY_REASONS
+        # So is one that has answered before and cannot be reached: it may be restarting.
+        is_restarting = has_answered and error.reason == errors.CONNECTION_FAILED
+        self._retries_left -= error.reason not in _BUSY_REASONS and not is_restarting
         self._last_error = error
         return delay

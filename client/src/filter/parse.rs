@@ -20,8 +20,10 @@ value      = 'text' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole
 
 /// Deepest nesting of parentheses. The server allows less nesting of conditions.
 const DEEPEST: usize = 32;
+/// Most characters that an error shows on each side of its position.
+const SHOWN: usize = 60;
 
-/// What is wrong, and where. The message shows the text with a mark below the position.
+/// What is wrong, and where. The message shows the text around the position, with a mark below it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}\n  {text}\n  {:>width$}", "^", width = .before + 1)]
 pub struct ParseError {
@@ -46,11 +48,21 @@ impl Problem {
 
 /// Parses a filter in the [`GRAMMAR`]. Keywords may be in capitals.
 pub fn parse(text: &str) -> Result<Filter, ParseError> {
-    read(text).map_err(|problem| ParseError {
-        problem: problem.what,
-        before: text[..problem.at].chars().count(),
+    read(text).map_err(|problem| {
+        let skipped = text[..problem.at].chars().count().saturating_sub(SHOWN);
         // Kept on one line, so that the mark is below its position.
-        text: text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect(),
+        let mut rest = text.chars().skip(skipped).map(|c| if c.is_control() { ' ' } else { c });
+        let mut shown: String = rest.by_ref().take(2 * SHOWN).collect();
+        shown.extend(rest.next().map(|_| '…'));
+        let before = text[..problem.at].chars().count() - skipped;
+        match skipped {
+            0 => ParseError { problem: problem.what, text: shown, before },
+            _ => ParseError {
+                problem: format!("at character {}: {}", skipped + before + 1, problem.what),
+                text: format!("…{shown}"),
+                before: before + 1,
+            },
+        }
     })
 }
 
@@ -286,6 +298,15 @@ fn joined(mut parts: Vec<Filter>, join: impl Fn(Vec<Filter>) -> Filter) -> Filte
 mod tests {
     use super::*;
     use attributes::{boolean, float, integer, string, timestamp};
+
+    #[test]
+    fn a_mistake_in_a_long_filter_is_shown_with_its_surroundings() {
+        let text = format!("a = '{}' and ? {}", "é".repeat(70_000), "x".repeat(1000));
+        let message = parse(&text).unwrap_err().to_string();
+        let [problem, shown, mark] = message.lines().collect::<Vec<_>>()[..] else { panic!("{message}") };
+        assert!(problem.starts_with("at character 70012: ") && message.len() < 1000, "{message}");
+        assert_eq!(shown.chars().nth(mark.len() - 1), Some('?'), "{message}");
+    }
 
     #[test]
     fn everything_in_the_grammar_is_understood() {

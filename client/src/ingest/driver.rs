@@ -130,6 +130,7 @@ impl Driver {
         let now = Instant::now();
         self.last_sign = now;
         (self.failures, self.backoff) = (0, reconnect_backoff());
+        self.window.pin(answer.collection_uid);
         let Some(pending) = self.window.get_mut(answer.sequence) else { return };
         let outcome = match answer.result {
             Some(result) => PutOutcome::from_result(result).result,

@@ -29,11 +29,22 @@ pub(super) struct Window {
     next_sequence: u64,
     most_images: usize,
     most_bytes: usize,
+    /// The collection that the first image was written to; 0 before that.
+    collection_uid: u64,
 }
 
 impl Window {
     pub(super) fn new(most_images: usize, most_bytes: usize) -> Self {
-        Self { pending: BTreeMap::new(), bytes: 0, next_sequence: 1, most_images: most_images.max(1), most_bytes }
+        let most_images = most_images.max(1);
+        Self { pending: BTreeMap::new(), bytes: 0, next_sequence: 1, most_images, most_bytes, collection_uid: 0 }
+    }
+
+    /// Keeps all images in the collection of the first answer, even if its alias is switched before the next stream.
+    pub(super) fn pin(&mut self, collection_uid: u64) {
+        if self.collection_uid == 0 {
+            self.collection_uid = collection_uid;
+            self.pending.values_mut().for_each(|pending| pending.request.collection_uid = collection_uid);
+        }
     }
 
     /// Whether there is room for another image. An empty window always has room, so that an image larger than the
@@ -62,8 +73,8 @@ impl Window {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         self.bytes += bytes;
-        let request =
-            IngestImagesRequest { collection: collection.to_owned(), sequence, image: Some(image), request_id };
+        let (collection, collection_uid) = (collection.to_owned(), self.collection_uid);
+        let request = IngestImagesRequest { collection, collection_uid, sequence, image: Some(image), request_id };
         let pending = Pending { request: request.clone(), bytes, since: now, refusals: 0, due: None };
         self.pending.insert(sequence, pending);
         request

@@ -365,7 +365,7 @@ impl ImageService for Shared {
         for id in &r.ids {
             images.extend(state.store.image(&r.collection, id, r.include_embedding)?);
         }
-        Ok(Response::new(BatchGetImagesResponse { images }))
+        Ok(Response::new(BatchGetImagesResponse { images, ..Default::default() }))
     }
 
     async fn delete_images(
@@ -375,7 +375,7 @@ impl ImageService for Shared {
         let r = request.into_inner();
         let mut state = self.lock();
         let deleted_count = state.store.delete(&r.collection, &r.ids)?;
-        Ok(Response::new(DeleteImagesResponse { deleted_count, session_token: token(&state) }))
+        Ok(Response::new(DeleteImagesResponse { deleted_count, session_token: token(&state), ..Default::default() }))
     }
 }
 
@@ -392,5 +392,10 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
     } else {
         put_one(&mut state, collection, image, &request.request_id)
     };
-    IngestImagesResponse { sequence: request.sequence, result: Some(result), session_token: token(&state) }
+    IngestImagesResponse {
+        sequence: request.sequence,
+        result: Some(result),
+        session_token: token(&state),
+        ..Default::default()
+    }
 }

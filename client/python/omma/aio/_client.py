@@ -199,15 +199,14 @@ class Client:
 
     async def delete_collection(self, name: str) -> None:
         """Deletes a collection and all its images. Raises NotFoundError if it does not exist."""
-        request = pb.DeleteCollectionRequest(name=name)
-        # A retry could delete a new collection of the same name.
-        await self._connection.call("CollectionService/DeleteCollection", request, pb.DeleteCollectionResponse, retries=0)
+        request = pb.DeleteCollectionRequest(name=name, request_id=new_request_id())
+        await self._connection.call("CollectionService/DeleteCollection", request, pb.DeleteCollectionResponse)
 
     async def set_alias(self, name: str, collection: str) -> str | None:
         """Gives a collection another name, or switches that name to another collection in one step. `collection(name)`
         accepts such names, too. Returns the collection that had the name before.
         """
-        request = pb.SetAliasRequest(name=name, collection=collection)
+        request = pb.SetAliasRequest(name=name, collection=collection, request_id=new_request_id())
         response = await self._connection.call("CollectionService/SetAlias", request, pb.SetAliasResponse)
         return response.previous_collection or None
 
@@ -219,9 +218,8 @@ class Client:
 
     async def delete_alias(self, name: str) -> None:
         """Deletes an alias. The collection stays."""
-        await self._connection.call(
-            "CollectionService/DeleteAlias", pb.DeleteAliasRequest(name=name), pb.DeleteAliasResponse
-        )
+        request = pb.DeleteAliasRequest(name=name, request_id=new_request_id())
+        await self._connection.call("CollectionService/DeleteAlias", request, pb.DeleteAliasResponse)
 
     async def status(self) -> Status:
         """Returns the state of the cluster."""

@@ -54,6 +54,7 @@ class Collection:
         removes it.
         """
         request = pb.UpdateCollectionRequest(name=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url)
+        request.request_id = new_request_id()
         response = await self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection, has_count=False)
 
@@ -360,13 +361,14 @@ class Collection:
         if where is not None:
             return await self._delete_matching(where)
         all_ids = [id for some in ids for id in ([some] if isinstance(some, str) else check_ids(some))]
-        deleted = 0
+        # All calls are about the collection of the first one, even if its alias is switched.
+        deleted = uid = 0
         for begin in range(0, len(all_ids), _MAX_DELETED_IDS):
             batch = all_ids[begin : begin + _MAX_DELETED_IDS]
-            request = pb.DeleteImagesRequest(collection=self.name, ids=batch, request_id=new_request_id())
+            request = pb.DeleteImagesRequest(collection=self.name, collection_uid=uid, ids=batch, request_id=new_request_id())
             response = await self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
             self._connection.session.record(response.session_token)
-            deleted += response.deleted_count
+            deleted, uid = deleted + response.deleted_count, response.collection_uid
         return deleted
 
     async def _delete_matching(self, where: Where) -> int:
@@ -374,7 +376,8 @@ class Collection:
         if matching and matching == await self.count():
             message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
             raise invalid_argument(f"{message}, or delete the collection")
-        request, deleted = pb.DeleteMatchingImagesRequest(collection=self.name, filter=_filters.to_filter(where)), 0
+        condition, deleted = _filters.to_filter(where), 0
+        request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
         while True:
             response = await self._connection.call(
                 "ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse
@@ -385,6 +388,7 @@ class Collection:
                 return deleted
             # All images that had an attribute of the filter may be gone by now.
             request.allow_unknown_attributes = True
+            request.collection_uid, request.request_id = response.collection_uid, ""
 
     def _read_options(self) -> dict[str, Any]:
         """The consistency fields that all read requests have."""

@@ -24,6 +24,7 @@ class Connection:
     def __init__(self, settings: Settings, session: Session) -> None:
         self.settings, self.session = settings, session
         self._open_channel: grpc.aio.Channel | None = None
+        self._has_answered = False
         # Threads may make the first calls at the same time.
         self._opening = Lock()
 
@@ -41,7 +42,7 @@ class Connection:
     async def call(
         self, method: str, request: Message, response_type: type[_Response], *, retries: int | None = None
     ) -> _Response:
-        """Makes a call and retries it if that may help. Pass `retries=0` for calls that must not run twice."""
+        """Makes a call and retries it if that may help. `retries` replaces the setting."""
         retries = self.settings.retries if retries is None else retries
         retry_state, server, has_restarted = RetryState(self.settings, retries), self.settings.server, False
         send: Any = self._channel.unary_unary(
@@ -57,9 +58,10 @@ class Connection:
                 response: _Response = await send(
                     request, timeout=retry_state.time_left, metadata=self.settings.metadata, wait_for_ready=has_restarted
                 )
+                self._has_answered = True
                 return response
             except grpc.RpcError as error:
-                delay = retry_state.next_delay(from_rpc_error(error, self.settings.target))
+                delay = retry_state.next_delay(from_rpc_error(error, self.settings.target), self._has_answered)
             await self.pause(delay)
 
     def stream(self, method: str, requests: Any, response_type: type[Message]) -> Any:
