@@ -245,7 +245,12 @@ impl Client {
     /// If the call fails.
     pub async fn delete(&self, collection: &str, ids: &[&str]) -> Result<DeleteImagesResponse, Status> {
         let ids = ids.iter().map(|&i| i.to_owned()).collect();
-        let request = DeleteImagesRequest { collection: collection.to_owned(), ids, request_id: request_id() };
+        let request = DeleteImagesRequest {
+            collection: collection.to_owned(),
+            ids,
+            request_id: request_id(),
+            ..Default::default()
+        };
         Ok(self.images().delete_images(request).await?.into_inner())
     }
 }

@@ -87,18 +87,21 @@ impl Ingest {
         self.shared.count.load(Ordering::Relaxed)
     }
 
-    /// Waits for `more` further acknowledgements.
+    /// Waits for `more` further acknowledgements, however slowly they come.
     ///
     /// # Errors
-    /// If that takes longer than `patience`, or a write was refused.
+    /// If none comes for the time `patience`, or a write was refused.
     pub async fn wait_for(&self, more: u64, patience: Duration) -> Result<()> {
-        let (target, begin) = (self.count() + more, Instant::now());
-        while self.count() < target {
-            let missing = target - self.count();
+        let (mut count, mut since) = (self.count(), Instant::now());
+        let target = count + more;
+        while count < target {
             if let Some(error) = self.shared.refused.get() {
                 bail!("a write was refused: {error}");
             }
-            ensure!(begin.elapsed() < patience, "{missing} of {more} writes not acknowledged within {patience:?}");
+            if self.count() > count {
+                (count, since) = (self.count(), Instant::now());
+            }
+            ensure!(since.elapsed() < patience, "no write was acknowledged for {patience:?}");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(())

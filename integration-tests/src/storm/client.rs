@@ -156,6 +156,7 @@ impl Worker {
             collection: self.seen.collection.clone(),
             ids: vec![id.to_owned()],
             request_id: request_id(),
+            ..Default::default()
         };
         let call = move |client: Client| {
             let message = message.clone();

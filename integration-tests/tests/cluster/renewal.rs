@@ -2,7 +2,7 @@
 //! age. Only a client with a stolen certificate may be refused.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -30,7 +30,7 @@ const STREAMED: u64 = 150;
 const EVERY: Duration = Duration::from_millis(60);
 
 /// Writes and searches in turn until `stop`. None may fail. Returns the number of pairs, and the duration of the slowest one.
-fn work(omma: Omma, stop: Arc<AtomicBool>) -> JoinHandle<Result<(usize, Duration)>> {
+fn work(omma: Omma, stop: Arc<AtomicBool>, count: Arc<AtomicUsize>) -> JoinHandle<Result<(usize, Duration)>> {
     tokio::spawn(async move {
         let (mut done, mut slowest) = (0, Duration::ZERO);
         while !stop.load(Ordering::Relaxed) {
@@ -43,6 +43,7 @@ fn work(omma: Omma, stop: Arc<AtomicBool>) -> JoinHandle<Result<(usize, Duration
             ensure!(!found.hits.is_empty(), "{found:?}");
             slowest = slowest.max(begin.elapsed());
             done += 1;
+            count.store(done, Ordering::Relaxed);
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         Ok((done, slowest))
@@ -86,10 +87,12 @@ async fn wait_for_reloads(cluster: &Cluster, by_node: usize, by_coordinator: usi
 }
 
 /// Replaces the authority and all certificates, in an order in which all processes trust each other at any time.
-async fn exchange(cluster: &Cluster) -> Result<()> {
+/// `between` runs after each step.
+async fn exchange(cluster: &Cluster, between: impl AsyncFn() -> Result<()>) -> Result<()> {
     let (secured, new) = (cluster.secured()?, Secured::new_authority()?);
     secured.trust_authority(true, &new)?;
     wait_for_reloads(cluster, 2, 1).await?;
+    between().await?;
     for (name, kind) in
         [("shard", Some(PeerKind::Shard)), ("coordinator", Some(PeerKind::Coordinator)), ("public", None)]
     {
@@ -97,8 +100,10 @@ async fn exchange(cluster: &Cluster) -> Result<()> {
     }
     // The coordinator has two certificates.
     wait_for_reloads(cluster, 4, 3).await?;
+    between().await?;
     secured.trust_authority(false, &new)?;
-    wait_for_reloads(cluster, 6, 4).await
+    wait_for_reloads(cluster, 6, 4).await?;
+    between().await
 }
 
 /// Puts and searches by picture until `until`, without retries. None may fail. Returns the number of pairs.
@@ -143,10 +148,10 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     let pids = || (0..cluster.nodes()).map(|n| Ok(cluster.shard_process(n)?.pid())).collect::<Result<Vec<_>>>();
     let before = pids()?;
 
-    let stop = Arc::new(AtomicBool::new(false));
+    let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let endpoint = format!("https://{}", cluster.address()?);
     let omma = Omma::builder(endpoint).ca(secured.file("ca.pem")).api_key(secured.key()).connect().await?;
-    let working = work(omma.clone(), stop.clone());
+    let working = work(omma.clone(), stop.clone(), count.clone());
     let begin = Instant::now();
     stream(&omma).await?;
     note!("a stream of {:.1?} over connections of {AGE} s", begin.elapsed());
@@ -155,7 +160,16 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     let thief = Secured::peer_channel_with(&secured.stolen("shard")?, cluster.shard_address(0)?)?;
     let mut thief = MetadataServiceClient::new(thief);
     thief.get_metadata(GetMetadataRequest::default()).await.context("the certificate is good as yet")?;
-    exchange(&cluster).await?;
+    // However slow the machine is, each step of the exchange meets writes and searches.
+    let ten_more = async || {
+        let (wanted, begin) = (count.load(Ordering::Relaxed) + 10, Instant::now());
+        while count.load(Ordering::Relaxed) < wanted && !working.is_finished() {
+            ensure!(begin.elapsed() < 10 * PATIENCE, "writes do not go on");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(())
+    };
+    exchange(&cluster, ten_more).await?;
     let begin = Instant::now();
     while thief.get_metadata(GetMetadataRequest::default()).await.is_ok() {
         ensure!(begin.elapsed() < PATIENCE, "a stolen certificate outlives its authority");
@@ -166,7 +180,6 @@ async fn certificates_and_their_authority_are_exchanged_and_only_a_thief_is_refu
     note!(
         "{done} writes and {done} searches during the exchange, none of them failed; the slowest two took {slowest:.2?}"
     );
-    ensure!(done > 30, "only {done} writes and searches");
 
     // No process was restarted, and the old authority is no longer trusted.
     ensure!(pids()? == before, "a node was started anew");

@@ -162,14 +162,30 @@ async fn a_leader_serves_no_stale_reads_after_a_hand_over() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_votes_only_after_it_has_stepped_down() {
     let cluster = Cluster::formed(3, RaftTimings::default()).await;
-    let leader = cluster.leader().await;
-    let (replica, other) = (cluster.replica(leader), leader % 3 + 1);
-    let term = replica.status().term;
-    for candidate in [Leader { term: term + 1, node_id: other }, Leader { term, node_id: u64::MAX }] {
-        let held = tokio::time::timeout(Duration::from_millis(200), replica.wait_until_stepped_down(candidate)).await;
-        assert!(held.is_err(), "it leads in term {term}, and {candidate:?} has its vote");
-    }
-    replica.transfer_leader(other).await.unwrap();
+    let begun = Instant::now();
+    // A leader may be deposed at any time, and then it rightly votes. Such a round proves nothing.
+    let (replica, other, term) = 'round: loop {
+        assert!(begun.elapsed() < Duration::from_secs(60), "no leader lasts");
+        let leader = cluster.leader().await;
+        let (replica, other) = (cluster.replica(leader), leader % 3 + 1);
+        let vote = replica.metrics().vote;
+        let term = vote.leader_id.term;
+        for candidate in [Leader { term: term + 1, node_id: other }, Leader { term, node_id: u64::MAX }] {
+            let waited = tokio::time::timeout(Duration::from_millis(200), replica.wait_until_stepped_down(candidate));
+            if let Ok(Ok(())) = waited.await {
+                let now = replica.metrics();
+                eprintln!("DEPOSED {vote:?} -> {:?} {:?}", now.vote, now.state);
+                assert!(
+                    !now.state.is_leader() || now.vote != vote,
+                    "it leads as {vote:?}, and {candidate:?} has its vote"
+                );
+                continue 'round;
+            }
+        }
+        if replica.transfer_leader(other).await.is_ok() {
+            break (replica, other, term);
+        }
+    };
     replica.wait_until_stepped_down(Leader { term: term + 1, node_id: other }).await.unwrap();
     cluster.end().await;
 }
