@@ -4,6 +4,7 @@
 
 mod accessibility;
 mod acknowledged_means_found;
+mod alias_switches;
 mod another_cluster;
 mod attacks;
 mod backup;
@@ -27,6 +28,7 @@ mod picture_puts;
 mod placement;
 mod raft_log;
 mod renewal;
+mod repeated_writes;
 mod rest;
 mod rolling_restart;
 mod security;

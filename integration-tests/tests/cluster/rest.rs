@@ -138,7 +138,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     ensure!(made["name"] == "pictures" && made["vector_space"]["dimension"].as_u64() > Some(0), "{made}");
     rest.json(409, Method::PUT, PICTURES, Value::Null).await?;
     let (one, two) = (jpeg(&draw(1, 300, 200), 90)?, jpeg(&draw(2, 300, 200), 90)?);
-    let put = rest.put("a%2Fb%20%231.jpg", "price=5&colour=red", &one).await?;
+    let put = rest.put("a%2Fb%20%231.jpg", "price=5&colour=red&consistency=any", &one).await?;
     ensure!(put == json!({ "id": "a/b #1.jpg", "effect": "created" }), "{put}");
     rest.put("%3Cscript%3E", "price=50&colour=red", &two).await?;
 

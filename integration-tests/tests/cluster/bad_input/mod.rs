@@ -1,5 +1,6 @@
 //! Invalid requests. Each must be refused with the right code, reason and field, and store nothing.
 
+mod bounds;
 mod images;
 mod messages;
 mod model_folder;

@@ -1,0 +1,98 @@
+//! An operation of many calls keeps the collection that it began with, whatever happens to its alias.
+
+use anyhow::{Context, Result, ensure};
+use futures::StreamExt;
+use omma_client::filter::exists;
+use omma_client::{IngestOptions, ListOptions, Omma, image_from_embedding};
+use omma_integration_tests::cluster::Cluster;
+use omma_proto::v1 as pb;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+
+/// The collections `NAME-1` and `NAME-2` with the images `a` and `b`. The first has the alias `NAME`.
+async fn prepare(name: &str) -> Result<(Omma, [pb::Collection; 2])> {
+    let cluster = Cluster::shared().await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    let create = async |number: u8| {
+        let collection = cluster.client()?.create(&format!("{name}-{number}"), Some(2)).await?;
+        omma.put_images(&collection.name, vec![image("a"), image("b")]).await?;
+        anyhow::Ok(collection)
+    };
+    let collections = [create(1).await?, create(2).await?];
+    omma.set_alias(name, &collections[0].name).await?;
+    Ok((omma, collections))
+}
+
+fn image(id: &str) -> pb::NewImage {
+    let attributes = [("old".to_owned(), omma_client::attributes::strings(["yes"]))].into();
+    pb::NewImage { attributes, ..image_from_embedding(id, vec![1.0, 0.0]) }
+}
+
+async fn ids(omma: &Omma, collection: &pb::Collection) -> Result<String> {
+    let page = omma.list_images(&collection.name, &ListOptions::default(), "").await?;
+    Ok(page.images.into_iter().map(|image| image.id).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_keeps_its_collection() -> Result<()> {
+    let (omma, [first, second]) = prepare("switch-stream").await?;
+    let (images, source) = mpsc::channel(1);
+    let mut outcomes = omma.ingest("switch-stream", ReceiverStream::new(source), IngestOptions::default());
+    let mut store = async |id| {
+        images.send(image(id)).await?;
+        anyhow::Ok(outcomes.next().await.context("no outcome")??.result?)
+    };
+    store("c").await?;
+    omma.set_alias("switch-stream", &second.name).await?;
+    store("d").await?;
+    omma.delete_alias("switch-stream").await?;
+    store("e").await?;
+    ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["abcde", "ab"]);
+    Ok(())
+}
+
+/// Clients in other languages, and REST, only send the name.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_keeps_its_collection_without_the_help_of_its_client() -> Result<()> {
+    let (omma, [first, second]) = prepare("switch-bare").await?;
+    let request =
+        |id| pb::IngestImagesRequest { collection: "switch-bare".into(), image: Some(image(id)), ..Default::default() };
+    let (requests, source) = mpsc::channel(1);
+    requests.send(request("c")).await?;
+    let mut answers = Cluster::shared().await?.client()?.images().ingest_images(ReceiverStream::new(source)).await?;
+    answers.get_mut().message().await?;
+    omma.set_alias("switch-bare", &second.name).await?;
+    requests.send(request("d")).await?;
+    answers.get_mut().message().await?;
+    ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["abcd", "ab"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_pages_of_a_list_keep_their_collection() -> Result<()> {
+    let (omma, [_, second]) = prepare("switch-list").await?;
+    omma.delete_images(&second.name, vec!["b".to_owned()]).await?;
+    let options = ListOptions { page_size: 1, ..ListOptions::default() };
+    let page = omma.list_images("switch-list", &options, "").await?;
+    omma.set_alias("switch-list", &second.name).await?;
+    let page = omma.list_images("switch-list", &options, &page.next_page_token).await?;
+    ensure!(page.images.first().is_some_and(|image| image.id == "b"), "{page:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_calls_of_a_deletion_keep_its_collection() -> Result<()> {
+    let (omma, [first, second]) = prepare("switch-delete").await?;
+    let (mut client, collection) = (Cluster::shared().await?.client()?.images(), "switch-delete".to_owned());
+    let by_id = pb::DeleteImagesRequest { collection: collection.clone(), ids: vec!["a".into()], ..Default::default() };
+    let collection_uid = client.delete_images(by_id).await?.get_ref().collection_uid;
+    omma.set_alias(&collection, &second.name).await?;
+    let filter = Some(exists("old"));
+    let by_filter = pb::DeleteMatchingImagesRequest { collection, collection_uid, filter, ..Default::default() };
+    client.delete_matching_images(by_filter.clone()).await?;
+    ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["", "ab"]);
+    omma.delete_collection(&first.name).await?;
+    let gone = client.delete_matching_images(by_filter).await.err().context("it went on in another collection")?;
+    ensure!(gone.code() == tonic::Code::NotFound && ids(&omma, &second).await? == "ab", "{gone}");
+    Ok(())
+}

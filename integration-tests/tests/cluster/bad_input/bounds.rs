@@ -1,0 +1,212 @@
+//! Every field has a bound. The test finds the fields in the protocol's descriptors, so it covers new ones by itself.
+
+use std::collections::HashMap;
+
+use anyhow::{Context, Result, ensure};
+use bytes::{Buf, Bytes};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_proto::{RpcStatus, v1 as pb};
+use prost::Message;
+use prost_reflect::{
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, MethodDescriptor, ReflectMessage,
+    Value,
+};
+use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+use tonic_types::RpcStatusExt;
+
+use crate::raw::Raw;
+
+const COLLECTION: &str = "bounds";
+/// Far too large, but within the limits of a whole message.
+const BYTES: usize = 100_000;
+const ENTRIES: usize = 20_000;
+/// For the fields that may have more than [`BYTES`].
+const MANY_BYTES: usize = 2 << 20;
+const LARGE_FIELDS: [&str; 2] = ["omma.v1.BackupImage.thumbnail", "omma.v1.SessionToken.value"];
+
+/// A valid message of this type, as far as it needs anything.
+fn sample(kind: &MessageDescriptor) -> DynamicMessage {
+    let mut message = DynamicMessage::new(kind.clone());
+    let text = |text: &str| Value::String(text.to_owned());
+    let (name, one) = (text("a"), Value::U32(1));
+    let values = match kind.name() {
+        "Embedding" => vec![("values", Value::List(vec![Value::F32(1.0)]))],
+        "AttributeValue" => vec![("integer_value", Value::I64(1))],
+        "NewImage" => vec![("id", name), ("embedding", nested(kind, "embedding"))],
+        "BackupImage" => vec![("id", name), ("embedding", Value::Bytes(1f32.to_le_bytes().to_vec().into()))],
+        "Query" | "WeightedTarget" => vec![("embedding", nested(kind, "embedding"))],
+        "Filter" => vec![("exists", nested(kind, "exists"))],
+        "SessionToken" => vec![("value", Value::Bytes(Bytes::from_static(&[1])))],
+        "VectorSpace" => vec![("id", name), ("dimension", one)],
+        "IngestImagesRequest" => vec![("image", nested(kind, "image"))],
+        "PutImagesRequest" | "RestoreImagesRequest" => vec![("images", Value::List(vec![nested(kind, "images")]))],
+        "SearchRequest" => vec![("query", nested(kind, "query"))],
+        "BatchSearchRequest" => vec![("queries", Value::List(vec![nested(kind, "queries")]))],
+        "DeleteMatchingImagesRequest" => vec![("filter", nested(kind, "filter"))],
+        "GetImageRequest" => vec![("id", name)],
+        "ReadBackupRequest" => vec![("backup_token", text("1-1-1"))],
+        _ => vec![],
+    };
+    let common = [
+        ("collection", text(COLLECTION)),
+        ("name", text("another")),
+        ("attribute", text("a")),
+        ("ids", Value::List(vec![text("a")])),
+        ("node", text("nobody:1")),
+        ("group_count", Value::U32(1)),
+    ];
+    let common = common.into_iter().filter(|(field, _)| kind.get_field_by_name(field).is_some());
+    common.chain(values).for_each(|(field, value)| message.set_field_by_name(field, value));
+    message
+}
+
+fn nested(kind: &MessageDescriptor, field: &str) -> Value {
+    kind.get_field_by_name(field).map_or(Value::Bool(false), |field| valid(&field.kind()))
+}
+
+/// A valid value, or entry of a list.
+fn valid(kind: &Kind) -> Value {
+    match kind {
+        Kind::Message(kind) => Value::Message(sample(kind)),
+        Kind::String => Value::String("a".to_owned()),
+        Kind::Uint32 => Value::U32(1),
+        other => other.default_value(),
+    }
+}
+
+/// Values of this type in which one thing is far too large, each with the path from the value to that thing. `within` are
+/// the enclosing messages: one that contains itself is entered twice.
+fn oversized(field: &FieldDescriptor, within: &[&str]) -> Vec<(String, Value)> {
+    let is_large = LARGE_FIELDS.contains(&field.full_name()) || field.name() == "picture";
+    let bytes = if is_large { MANY_BYTES } else { BYTES };
+    match field.kind() {
+        Kind::String => vec![(String::new(), Value::String("0".repeat(bytes)))],
+        Kind::Bytes => vec![(String::new(), Value::Bytes(vec![1; bytes].into()))],
+        Kind::Message(kind) if within.iter().filter(|outer| **outer == kind.name()).count() < 2 => {
+            let all = oversized_messages(&kind, within).into_iter();
+            all.map(|(path, message)| (format!(".{path}"), Value::Message(message))).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String, DynamicMessage)> {
+    let within = [within, &[kind.name()]].concat();
+    let mut all = Vec::new();
+    for field in kind.fields() {
+        let values = match field.kind() {
+            Kind::Message(entry) if field.is_map() => oversized_maps(&entry.map_entry_value_field(), &within),
+            kind if field.is_list() => {
+                let entries = oversized(&field, &within).into_iter();
+                let entries = entries.map(|(path, entry)| (format!("[0]{path}"), Value::List(vec![entry])));
+                entries.chain([(String::new(), Value::List(vec![valid(&kind); ENTRIES]))]).collect()
+            }
+            _ => oversized(&field, &within),
+        };
+        for (path, value) in values {
+            let mut message = sample(kind);
+            message.set_field(&field, value);
+            all.push((format!("{}{path}", field.name()), message));
+        }
+    }
+    all
+}
+
+fn oversized_maps(values: &FieldDescriptor, within: &[&str]) -> Vec<(String, Value)> {
+    let map = |key: String, value| Value::Map(HashMap::from([(MapKey::String(key), value)]));
+    let many = (0..ENTRIES).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
+    let mut all = vec![(String::new(), Value::Map(many.collect()))];
+    all.push(("[key]".to_owned(), map("0".repeat(BYTES), valid(&values.kind()))));
+    all.extend(oversized(values, within).into_iter().map(|(path, v)| (format!("[\"a\"]{path}"), map("a".into(), v))));
+    all
+}
+
+/// Sends encoded requests, and decodes answers of this type.
+#[derive(Clone)]
+struct Dynamic(MessageDescriptor);
+
+impl Codec for Dynamic {
+    type Encode = Vec<u8>;
+    type Decode = DynamicMessage;
+    type Encoder = Raw;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Raw {
+        Raw
+    }
+
+    fn decoder(&mut self) -> Self {
+        self.clone()
+    }
+}
+
+impl Decoder for Dynamic {
+    type Item = DynamicMessage;
+    type Error = Status;
+
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
+        let bytes = from.copy_to_bytes(from.remaining());
+        DynamicMessage::decode(self.0.clone(), bytes).map(Some).map_err(|e| Status::internal(e.to_string()))
+    }
+}
+
+/// The error of the call, or of an image or query in its answer.
+async fn refusal(channel: &Channel, rpc: &MethodDescriptor, request: &DynamicMessage) -> Result<Option<RpcStatus>> {
+    let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name()).try_into()?;
+    let mut client = tonic::client::Grpc::new(channel.clone());
+    client.ready().await?;
+    Ok(match client.unary(tonic::Request::new(request.encode_to_vec()), path, Dynamic(rpc.output())).await {
+        Ok(answer) => error_in(answer.get_ref()),
+        Err(status) => Some(RpcStatus::decode(status.details())?),
+    })
+}
+
+fn error_in(message: &DynamicMessage) -> Option<RpcStatus> {
+    if message.descriptor().full_name() == "google.rpc.Status" {
+        return message.transcode_to().ok();
+    }
+    let mut values = message.fields().flat_map(|(_, value)| value.as_list().unwrap_or(std::slice::from_ref(value)));
+    values.find_map(|value| error_in(value.as_message()?))
+}
+
+/// Checks that `path` was refused for its size, and not for something else that is wrong with such a value.
+fn check(refusal: Option<RpcStatus>, path: &str) -> Result<()> {
+    let refusal = refusal.context("was accepted")?;
+    let (details, message) = (refusal.get_error_details(), &refusal.message);
+    ensure!(refusal.code == Code::InvalidArgument as i32, "has the code {:?}: {message}", Code::from(refusal.code));
+    let named = details.bad_request().and_then(|bad| bad.field_violations.first()).map_or("?", |bad| &bad.field);
+    // A filter and the attributes of an image have one limit for all that is in them.
+    let names_it = path.strip_prefix(named).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
+    ensure!(names_it && message.starts_with(named), "is not the field that the error names: {message}");
+    let info = details.error_info().context("has no ErrorInfo")?;
+    // The limit of an embedding is its collection's dimension.
+    let has_limit = info.metadata.contains_key("limit") || info.reason == "INVALID_EMBEDDING";
+    ensure!(has_limit, "was refused, but not for its size: {message}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_string_bytes_list_and_map_of_every_request_has_a_bound() -> Result<()> {
+    let options = ClusterOptions::single("bounds").coordinator_flags(&["--max-picture-bytes", "1048576"]);
+    let cluster = Cluster::start(options).await?;
+    let client = cluster.client()?;
+    client.create(COLLECTION, Some(1)).await?;
+    let pool = DescriptorPool::decode(omma_proto::DESCRIPTORS)?;
+    let services = pool.services().filter(|service| service.package_name() == "omma.v1");
+    let (mut tried, mut unbounded) = (0, Vec::new());
+    for rpc in services.flat_map(|service| service.methods().collect::<Vec<_>>()) {
+        for (path, request) in oversized_messages(&rpc.input(), &[]) {
+            tried += 1;
+            if let Err(problem) = check(refusal(&client.channel(), &rpc, &request).await?, &path) {
+                unbounded.push(format!("{}: {path} {problem:.200}", rpc.name()));
+            }
+        }
+    }
+    ensure!(unbounded.is_empty(), "{} of {tried} fields:\n{}", unbounded.len(), unbounded.join("\n"));
+    ensure!(tried > 300, "only {tried} fields were found");
+    let listed = client.collections().list_collections(pb::ListCollectionsRequest::default()).await?;
+    ensure!(listed.get_ref().collections.len() == 1 && client.count(COLLECTION).await? == 0, "{listed:?}");
+    Ok(())
+}

@@ -1,0 +1,187 @@
+//! A repeated write takes effect once, on every route that writes. The routes come from the server's OpenAPI document: a
+//! new one fails this test until it has a case here, or is listed as a read.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use omma_integration_tests::client::request_id;
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::ports::free_port;
+use omma_proto::v1::{GetClusterStatusResponse, NodeState};
+use serde_json::{Value, json};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Routes that only read, although their method is not GET.
+const READS: [&str; 3] = [
+    "POST /v1/collections/{collection}/get",
+    "POST /v1/collections/{collection}/search",
+    "POST /v1/collections/{collection}/search/batch",
+];
+
+/// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
+struct Case {
+    route: &'static str,
+    before: &'static [&'static str],
+    /// The write that is sent twice.
+    write: &'static str,
+    /// Changes between the two, which a second effect would undo.
+    between: &'static [&'static str],
+}
+
+const CREATE: &str = r#"PUT collections/$ {"vector_space": {"id": "s", "dimension": 2}}"#;
+const CREATE_OTHER: &str = r#"PUT collections/$-2 {"vector_space": {"id": "s", "dimension": 2}}"#;
+const PUT: &str = r#"PUT collections/$/images/a {"embedding": [1, 0], "attributes": {"v": 1}}"#;
+const PUT_NEWER: &str = r#"PUT collections/$/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
+const PUT_OTHER: &str = r#"PUT collections/$-2/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
+const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
+const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
+
+/// The cases of images, which run once more through an alias that is switched in between.
+const OF_IMAGES: [(&str, &str); 6] = [
+    ("PUT /v1/collections/{collection}/images/{id}", r#"PUT collections/$/images/a {"embedding": [1, 1]}"#),
+    (
+        "POST /v1/collections/{collection}/images",
+        r#"POST collections/$/images {"images": [{"id": "a", "embedding": [1, 1]}]}"#,
+    ),
+    ("POST /v1/collections/{collection}/ingest", r#"POST collections/$/ingest {"id": "a", "embedding": [1, 1]}"#),
+    ("DELETE /v1/collections/{collection}/images/{id}", "DELETE collections/$/images/a"),
+    ("POST /v1/collections/{collection}/delete", r#"POST collections/$/delete {"ids": ["a"]}"#),
+    ("POST /v1/collections/{collection}/delete-matching", r#"POST collections/$/delete-matching {"filter": "v > 0"}"#),
+];
+
+/// `NODE` is a node without replicas, `SPARE` a drained one.
+#[rustfmt::skip]
+const OTHERS: [Case; 11] = [
+    Case { route: "PUT /v1/collections/{collection}", before: &[], write: CREATE, between: &["DELETE collections/$"] },
+    Case { route: "PATCH /v1/collections/{collection}", before: &[CREATE], write: r#"PATCH collections/$ {"expiry_attribute": "a"}"#,
+        between: &[r#"PATCH collections/$ {"expiry_attribute": "b"}"#] },
+    Case { route: "DELETE /v1/collections/{collection}", before: &[CREATE], write: "DELETE collections/$", between: &[CREATE, PUT] },
+    Case { route: "PUT /v1/aliases/{alias}", before: &[CREATE, CREATE_OTHER], write: ALIAS, between: &[SWITCH] },
+    Case { route: "DELETE /v1/aliases/{alias}", before: &[CREATE, ALIAS], write: "DELETE aliases/$-live", between: &[ALIAS] },
+    Case { route: "POST /v1/cluster/moves/pause", before: &[], write: "POST cluster/moves/pause", between: &["POST cluster/moves/resume"] },
+    // Moves stay paused from here on, so that nothing changes by itself.
+    Case { route: "POST /v1/cluster/moves/resume", before: &[], write: "POST cluster/moves/resume", between: &["POST cluster/moves/pause"] },
+    Case { route: "PUT /v1/cluster/group-count", before: &[], write: r#"PUT cluster/group-count {"group_count": 5}"#,
+        between: &[r#"PUT cluster/group-count {"group_count": 2}"#] },
+    Case { route: "DELETE /v1/cluster/nodes/{node}", before: &[], write: "DELETE cluster/nodes/SPARE", between: &[] },
+    Case { route: "POST /v1/cluster/nodes/{node}/drain", before: &[], write: "POST cluster/nodes/NODE/drain",
+        between: &["POST cluster/nodes/NODE/undrain"] },
+    Case { route: "POST /v1/cluster/nodes/{node}/undrain", before: &[], write: "POST cluster/nodes/NODE/undrain",
+        between: &["POST cluster/nodes/NODE/drain"] },
+];
+
+struct Api {
+    cluster: Cluster,
+    http: Client<HttpConnector, Full<Bytes>>,
+    address: String,
+}
+
+impl Api {
+    /// Sends a request; returns its status and its answer, without the session token.
+    async fn send(&self, request: &str, name: &str, key: &str) -> Result<(u16, Value)> {
+        let request = request.replace('$', name).replace("NODE", self.cluster.shard_address(1)?);
+        let request = request.replace("SPARE", self.cluster.shard_address(2)?);
+        let mut parts = request.splitn(3, ' ');
+        let [method, path, body] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let request = http::Request::builder().method(method).uri(format!("http://{}/v1/{path}", self.address));
+        let request = request.header("Idempotency-Key", key).body(Full::new(body.to_owned().into()))?;
+        let (head, body) = self.http.request(request).await?.into_parts();
+        let mut answer: Value = serde_json::from_slice(&body.collect().await?.to_bytes())?;
+        answer.as_object_mut().and_then(|answer| answer.remove("session_token"));
+        Ok((head.status.as_u16(), answer))
+    }
+
+    async fn all(&self, requests: &[&str], name: &str) -> Result<()> {
+        for request in requests {
+            let (status, answer) = self.send(request, name, "").await?;
+            ensure!(status == 200, "{request}: {answer}");
+        }
+        Ok(())
+    }
+
+    /// All that the cases can change.
+    async fn state(&self, name: &str) -> Result<Value> {
+        let status = self.cluster.status().await?;
+        let active = status.nodes.iter().filter(|node| node.state() == NodeState::Active).map(|node| node.node_id);
+        let mut state = vec![json!([status.moves_paused, status.wanted_group_count, active.collect::<Vec<_>>()])];
+        for read in ["GET collections", "GET aliases", "GET collections/$/images", "GET collections/$-2/images"] {
+            state.push(self.send(read, name, "").await?.1);
+        }
+        Ok(state.into())
+    }
+
+    /// What is wrong with a repeated `write`, if anything.
+    async fn repeat(&self, before: &[&str], write: &str, between: &[&str]) -> Result<Option<String>> {
+        let (name, key) = (&request_id(), &request_id());
+        self.all(before, name).await?;
+        let first = self.send(write, name, key).await?;
+        ensure!(first.0 == 200 && first.1.get("error").is_none(), "{write}: {first:?}");
+        self.all(between, name).await?;
+        let state = self.state(name).await?;
+        let second = self.send(write, name, key).await?;
+        Ok(match self.state(name).await? == state {
+            false => Some(format!("{write}: had a second effect")),
+            true => (second != first).then(|| format!("{write}: answered {first:?}, and then {second:?}")),
+        })
+    }
+}
+
+async fn start() -> Result<Api> {
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let options = ClusterOptions { groups: 2, replication: 1, ..ClusterOptions::named("repeated_writes") };
+    let cluster = Cluster::start(options.coordinator_flags(&["--http", &address])).await?;
+    let api = Api { cluster, http: Client::builder(TokioExecutor::new()).build_http(), address };
+    api.all(&["POST cluster/nodes/SPARE/drain"], "").await?;
+    let is_drained = async |_: &Cluster, status: GetClusterStatusResponse| {
+        ensure!(status.nodes.iter().any(|node| node.state() == NodeState::Drained), "no node is drained");
+        Ok(())
+    };
+    api.cluster.wait_until("a drained node", PATIENCE, is_drained).await?;
+    Ok(api)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_route_that_writes_takes_effect_once() -> Result<()> {
+    let api = start().await?;
+    let (_, openapi) = api.send("GET openapi.json", "", "").await?;
+    let mut problems = Vec::new();
+    for (path, methods) in openapi["paths"].as_object().context("no paths")? {
+        for method in methods.as_object().context("no methods")?.keys().filter(|method| *method != "get") {
+            let route = format!("{} {path}", method.to_uppercase());
+            let mut known =
+                OF_IMAGES.iter().map(|case| case.0).chain(OTHERS.iter().map(|case| case.route)).chain(READS);
+            ensure!(known.any(|known| known == route), "{route} has no case");
+        }
+    }
+    for (_, write) in OF_IMAGES {
+        problems.extend(api.repeat(&[CREATE, PUT], write, &[PUT_NEWER]).await?);
+        let (before, write) = ([CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS], write.replace('$', "$-live"));
+        problems.extend(api.repeat(&before, &write, &[PUT_NEWER, SWITCH]).await?);
+    }
+    for Case { before, write, between, .. } in OTHERS {
+        problems.extend(api.repeat(before, write, between).await?);
+    }
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
+    other_uses_of_a_key_are_refused(&api).await
+}
+
+async fn other_uses_of_a_key_are_refused(api: &Api) -> Result<()> {
+    let (name, key) = (&request_id(), &request_id());
+    api.send(CREATE, name, key).await?;
+    let (status, answer) = api.send("DELETE collections/$", name, key).await?;
+    ensure!(status == 400 && answer["error"]["fields"][0]["field"] == "Idempotency-Key", "{answer}");
+    // The first answer would tell of an image that is not there.
+    api.send(PUT, name, key).await?;
+    api.all(&["DELETE collections/$", CREATE], name).await?;
+    ensure!(api.send(PUT, name, key).await?.0 == 400, "a retry reached another collection");
+    for (_, write) in OF_IMAGES {
+        ensure!(api.send(write, name, "not a key").await?.0 == 400, "{write} ignores an invalid key");
+    }
+    Ok(())
+}
