@@ -92,6 +92,11 @@ pub(crate) fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error).to_string()
 }
 
+/// The outermost error of this type among `error` and its causes.
+pub(crate) fn find<'a, T: std::error::Error + 'static>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a T> {
+    std::iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
+}
+
 /// Does blocking work on a thread of its own. `what` begins the sentence "… was interrupted".
 pub(crate) async fn blocking<T: Send + 'static>(
     what: &str,

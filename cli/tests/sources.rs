@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod folders;
+mod proxies;
 mod reruns;
 #[path = "../../client/tests/support/mod.rs"]
 mod support;

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
+use crate::http_client::without_password;
 use crate::hub::{RECOMMENDED, Recommended, fetch};
 use crate::output::note;
 use crate::table::Table;
@@ -59,7 +60,8 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
     if folder.exists() {
         note(format!("{place} is there already; delete it to fetch it again."));
     } else {
-        note(format!("Fetching {} MB from {}/{} …", model.megabytes, args.hub, model.repository));
+        let hub = without_password(&args.hub);
+        note(format!("Fetching {} MB from {}/{} …", model.megabytes, hub, model.repository));
         fetch(&args.hub, model, &args.revision, &folder).await?;
     }
     let Recommended { name, repository, licence, .. } = model;

@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::time::Duration;
 
-use http::StatusCode;
-use http_body_util::BodyExt;
 use indicatif::ProgressBar;
+use reqwest::StatusCode;
 use ring::digest::Context;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
 
-use super::http::{HttpClient, TIMEOUT, broken, get};
 use super::listing::HubFile;
+use super::request::{broken, get};
 use crate::exit::{CliError, innermost};
+use crate::http_client::HttpClient;
 
 const ATTEMPTS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -65,7 +65,7 @@ async fn resume(
     let (mut hasher, mut written) = if part.is_file() { hashed(part, file).await? } else { (file.hasher(), 0) };
     let failed = || CliError::writing(part);
     if written < file.size {
-        let answer = get(client, url, written).await?;
+        let mut answer = get(client, url, written).await?;
         if written > 0 && answer.status() != StatusCode::PARTIAL_CONTENT {
             // The server sends the whole file again.
             (hasher, written) = (file.hasher(), 0);
@@ -73,16 +73,13 @@ async fn resume(
         let mut options = File::options();
         options.create(true).write(true).truncate(written == 0).append(written > 0);
         let mut out = BufWriter::with_capacity(BUFFER, options.open(part).await.map_err(failed())?);
-        let mut body = answer.into_body();
         let ended = loop {
             progress.set_position(before + written);
-            let frame = match tokio::time::timeout(TIMEOUT, body.frame()).await {
-                Ok(Some(Ok(frame))) => frame,
+            let bytes = match answer.chunk().await {
+                Ok(Some(bytes)) => bytes,
                 Ok(None) => break Ok(()),
-                Ok(Some(Err(error))) => break Err(broken(url, innermost(&error))),
-                Err(late) => break Err(broken(url, late.to_string())),
+                Err(error) => break Err(broken(url, innermost(&error))),
             };
-            let Ok(bytes) = frame.into_data() else { continue };
             written += bytes.len() as u64;
             if written > file.size {
                 break Ok(());

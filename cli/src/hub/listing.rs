@@ -1,15 +1,19 @@
 //! Lists the files of a repository, with their digests.
 
-use http_body_util::{BodyExt, Limited};
+use std::time::Duration;
+
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::http::{HttpClient, TIMEOUT, broken, get, no_hub};
+use super::request::{broken, get, no_hub};
 use crate::exit::{CliError, innermost};
+use crate::http_client::{HttpClient, read_at_most};
 use crate::text::hex;
 
 const MOST_BYTES: usize = 8 << 20;
+/// Time limit for the body of an answer.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(super) struct HubFile {
@@ -68,29 +72,44 @@ struct Blob {
     size: u64,
 }
 
-/// The commit of `repository` at `revision`, a branch, tag or commit, and its files.
+/// The commit of `repository` at `revision`, a branch, tag or commit, and those of its files that are `wanted`.
 pub(super) async fn read(
     client: &HttpClient,
     hub: &str,
     repository: &str,
     revision: &str,
+    wanted: &[&str],
 ) -> Result<(String, Vec<HubFile>), CliError> {
     // The commit is resolved first, so that all files are of the same one.
-    let Revision { sha } = json(client, &format!("{hub}/api/models/{repository}/revision/{revision}")).await?;
-    let tree: Vec<Entry> = json(client, &format!("{hub}/api/models/{repository}/tree/{sha}?recursive=true")).await?;
+    let url = format!("{hub}/api/models/{repository}/revision/{revision}");
+    let Revision { sha } = json(client, &url).await?;
+    if !is_digest(&sha) {
+        return Err(no_hub(&url, "its listing is not valid, since the commit is not a hexadecimal digest"));
+    }
+    let url = format!("{hub}/api/models/{repository}/tree/{sha}?recursive=true");
+    let tree: Vec<Entry> = json(client, &url).await?;
     let file = |Entry { path, small, lfs, .. }: Entry| {
         let is_large = lfs.is_some();
         let Blob { oid: digest, size } = lfs.unwrap_or(small);
-        HubFile { path, size, is_large, digest }
+        if !is_digest(&digest) {
+            return Err(no_hub(&url, format!("its listing is not valid, since {path:?} has no hexadecimal digest")));
+        }
+        Ok(HubFile { path, size, is_large, digest })
     };
-    Ok((sha, tree.into_iter().filter(|entry| entry.kind == "file").map(file).collect()))
+    let files = tree.into_iter().filter(|entry| entry.kind == "file" && wanted.contains(&entry.path.as_str()));
+    Ok((sha, files.map(file).collect::<Result<_, _>>()?))
+}
+
+/// Whether a text of the hub is a SHA-1 or SHA-256. It becomes a part of URLs and file names.
+fn is_digest(text: &str) -> bool {
+    [40, 64].contains(&text.len()) && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 async fn json<T: DeserializeOwned>(client: &HttpClient, url: &str) -> Result<T, CliError> {
-    let answer = get(client, url, 0).await?;
-    let body = tokio::time::timeout(TIMEOUT, Limited::new(answer.into_body(), MOST_BYTES).collect()).await;
-    let body = body.map_err(|late| broken(url, late.to_string()))?;
-    let body = body.map_err(|error| broken(url, innermost(error.as_ref())))?.to_bytes();
+    let mut answer = get(client, url, 0).await?;
+    let body = tokio::time::timeout(TIMEOUT, read_at_most(&mut answer, MOST_BYTES)).await;
+    let body = body.map_err(|late| broken(url, late))?.map_err(|error| broken(url, innermost(&error)))?;
+    let body = body.ok_or_else(|| no_hub(url, format!("its answer is larger than {} MiB", MOST_BYTES >> 20)))?;
     serde_json::from_slice(&body).map_err(|e| no_hub(url, e))
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use super::*;
+use crate::http_client::test_server::serve;
 
 const MODEL: Recommended = Recommended {
     name: "small",
@@ -148,6 +149,25 @@ async fn missing_files_and_branches_are_named() {
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let error = fetch(&format!("http://{nobody}"), &MODEL, "main", home.path()).await.unwrap_err();
     assert!(matches!(error, CliError::Unavailable(_)), "{error}");
+}
+
+#[tokio::test]
+async fn an_invalid_listing_is_an_error_and_writes_nothing() {
+    let home = tempfile::tempdir().unwrap();
+    let long = "a".repeat(5000);
+    for bad in ["/../../../x", "", "é", "a\0b", &"/".repeat(40), &long] {
+        for (commit, digest) in [(bad, COMMIT), (COMMIT, bad)] {
+            let file = |path| json!({ "type": "file", "path": path, "oid": digest, "size": u64::MAX });
+            let (revision, tree) = (json!({ "sha": commit }), MODEL.files.iter().map(file).collect::<Value>());
+            let answer =
+                move |path: &str| if path.contains("/tree/") { tree.to_string() } else { revision.to_string() };
+            let hub = serve(move |path, _| ("200 OK".to_owned(), answer(path).into())).await;
+            let error = fetch(&hub.replace("://", "://me:secret@"), &MODEL, "main", &home.path().join("x")).await;
+            let error = error.unwrap_err().to_string();
+            assert!(error.contains("its listing is not valid") && !error.contains("secret"), "{error}");
+        }
+    }
+    assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0);
 }
 
 #[tokio::test]

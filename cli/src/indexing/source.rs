@@ -9,9 +9,10 @@ use super::kind;
 use super::left_out::LeftOutReason;
 use super::origin::Origin;
 use super::picture_file::{FileSelection, Listing, PictureFile, Stamp, list_files, list_selected, real_parent};
-use super::web::{WebClient, without_password};
+use super::web::WebClient;
 use crate::backup::{BackupLocation, Purpose, Store, is_bucket};
 use crate::exit::{CliError, blocking};
+use crate::http_client::without_password;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Source {
@@ -60,7 +61,7 @@ impl Source {
         Ok(match self {
             Self::Folder(_) | Self::Files(_) => Origin::Disk,
             Self::Bucket(url) => Origin::Bucket(Box::new(Store::open(url.clone(), Purpose::Pictures).await?)),
-            Self::Urls(..) => Origin::Web(Box::new(WebClient::new())),
+            Self::Urls(..) => Origin::Web(Box::new(WebClient::new()?)),
         })
     }
 

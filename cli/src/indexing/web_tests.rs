@@ -1,56 +1,42 @@
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use std::io::Write;
+
+use flate2::Compression;
+use flate2::write::{GzEncoder, ZlibEncoder};
 
 use super::*;
+use crate::http_client::{test_server, without_password};
 
 const PNG: &[u8] = b"\x89PNG\r\n\x1a\n0123";
 const TIME: &str = "Tue, 01 Oct 2024 10:00:00 GMT";
 
 /// A web server with a few answers; returns its address.
 async fn serve() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        let mut asked_busy = 0;
-        loop {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let (mut request, mut part) = (Vec::new(), [0; 1024]);
-            while !request.ends_with(b"\r\n\r\n") {
-                let read = stream.read(&mut part).await.unwrap();
-                request.extend_from_slice(&part[..read]);
-            }
-            let request = String::from_utf8(request).unwrap();
-            let path = request.split(' ').nth(1).unwrap();
-            let (status, more, body) = match path {
-                "/a.png?size=1" if request.to_lowercase().contains("if-modified-since") => {
-                    ("304 Not Modified", "", &b""[..])
-                }
-                "/a.png?size=1" => ("200 OK", "Last-Modified: Tue, 01 Oct 2024 10:00:00 GMT\r\n", PNG),
-                "/moved" => ("302 Found", "Location: a.png?size=1\r\n", &b""[..]),
-                "/circle" => ("302 Found", "Location: /circle\r\n", &b""[..]),
-                "/page" => ("200 OK", "Content-Type: text/html\r\n", &b"<html>"[..]),
-                "/page.jpg" => ("200 OK", "Content-Type: image/jpeg\r\n", &b"\n<html>"[..]),
-                // "me" with the password "a@b".
-                "/secret" if request.contains("Basic bWU6YUBi") => ("200 OK", "", PNG),
-                "/secret" => ("401 Unauthorized", "", &b""[..]),
-                "/busy" if asked_busy == 0 => {
-                    asked_busy += 1;
-                    ("503 Service Unavailable", "Retry-After: 1\r\n", &b""[..])
-                }
-                "/busy" => ("200 OK", "", PNG),
-                _ => ("404 Not Found", "", &b""[..]),
-            };
-            let head =
-                format!("HTTP/1.1 {status}\r\nConnection: close\r\n{more}Content-Length: {}\r\n\r\n", body.len());
-            stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
-        }
-    });
-    format!("http://{address}")
+    let mut was_busy = false;
+    test_server::serve(move |path, request| {
+        let (head, body): (&str, &[u8]) = match path {
+            "/a.png?size=1" if request.contains("if-modified-since") => ("304 Not Modified", b""),
+            "/a.png?size=1" => ("200 OK\nLast-Modified: Tue, 01 Oct 2024 10:00:00 GMT", PNG),
+            "/moved" => ("302 Found\nLocation: a.png?size=1", b""),
+            "/circle" => ("302 Found\nLocation: /circle", b""),
+            "/file" => ("302 Found\nLocation: file:///etc/passwd", b""),
+            "/accent" => ("302 Found\nLocation: /café", b""),
+            "/cookie" if !request.contains("seen=1") => ("302 Found\nLocation: /cookie\nSet-Cookie: seen=1", b""),
+            "/page" => ("200 OK\nContent-Type: text/html", b"<html>"),
+            "/page.jpg" => ("200 OK\nContent-Type: image/jpeg", b"\n<html>"),
+            // "me" with the password "a@b".
+            "/secret" if !request.contains("Basic bWU6YUBi") => ("401 Unauthorized", b""),
+            "/busy" if !std::mem::replace(&mut was_busy, true) => ("503 Service Unavailable\nRetry-After: 1", b""),
+            "/busy" | "/secret" | "/cookie" | "/caf%C3%A9" => ("200 OK", PNG),
+            _ => ("404 Not Found", b""),
+        };
+        (head.to_owned(), body.to_vec())
+    })
+    .await
 }
 
 #[tokio::test]
 async fn pictures_are_fetched_and_errors_have_kinds() {
-    let (server, client) = (serve().await, WebClient::new());
+    let (server, client) = (serve().await, WebClient::new().unwrap());
     let get = async |path: &str, known| client.get(&format!("{server}{path}"), known).await;
     let modified = httpdate::parse_http_date(TIME).unwrap().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64;
     let stamp = Stamp { bytes: PNG.len() as u64, modified };
@@ -58,10 +44,13 @@ async fn pictures_are_fetched_and_errors_have_kinds() {
         assert_eq!(get(path, None).await, Ok(Some((PNG.into(), stamp))), "{path}");
     }
     assert_eq!(get("/moved", Some(stamp)).await, Ok(None));
-    assert!(matches!(get("/busy", None).await, Ok(Some(_))));
+    for path in ["/busy", "/accent", "/cookie"] {
+        assert!(matches!(get(path, None).await, Ok(Some(_))), "{path}");
+    }
     for (path, why) in [
         ("/none", "the server answered 404 Not Found"),
-        ("/circle", "the server redirected more than 5 times"),
+        ("/circle", "the server redirected more than 10 times"),
+        ("/file", "the URL cannot be used: file is not supported"),
         ("/page", "is not a picture, but text/html"),
         ("/page.jpg", "is not a picture, but a web page"),
         ("/secret", "the server answered 401 Unauthorized"),
@@ -76,12 +65,23 @@ async fn pictures_are_fetched_and_errors_have_kinds() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_away_is_not_asked_for_ever() {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let client = WebClient { pause: Duration::from_millis(1), ..WebClient::new() };
-    for name in 0..3 {
-        let error = client.get(&format!("http://{free}/{name}"), None).await.unwrap_err();
-        assert!(error.to_string().contains("cannot be reached"), "{error}");
+async fn compressed_answers_are_limited_by_what_they_become() {
+    let gzip = |bytes: &[u8]| {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap()
+    };
+    let mut deflate = ZlibEncoder::new(Vec::new(), Compression::fast());
+    deflate.write_all(PNG).unwrap();
+    let bomb = gzip(&[PNG, &vec![0; MOST_BYTES]].concat());
+    assert!(bomb.len() < MOST_BYTES / 100);
+    for (encoding, body, expected) in [
+        ("gzip", gzip(PNG), Ok(Some(PNG.len()))),
+        ("deflate", deflate.finish().unwrap(), Ok(Some(PNG.len()))),
+        ("gzip", bomb, Err(FetchError::Lasting("is larger than 128 MiB".into()))),
+    ] {
+        let server = test_server::serve(move |_, _| (format!("200 OK\nContent-Encoding: {encoding}"), body.clone()));
+        let got = WebClient::new().unwrap().get(&server.await, None).await;
+        assert_eq!(got.map(|got| got.map(|(bytes, _)| bytes.len())), expected, "{encoding}");
     }
-    assert_eq!(client.failed.lock().values().sum::<u32>(), DEAD);
 }

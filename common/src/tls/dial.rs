@@ -7,7 +7,6 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http::Uri;
-use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -112,14 +111,6 @@ impl Dialer {
         Ok(Self(DialMode::Client(trust.watch(alpn())?)))
     }
 
-    /// Connects to web servers, over HTTP/1.1.
-    ///
-    /// # Errors
-    /// If the certificate authorities cannot be read.
-    pub fn web(trust: &ServerTrust) -> Result<Self, SecurityError> {
-        Ok(Self(DialMode::Client(trust.watch(vec![b"http/1.1".to_vec()])?)))
-    }
-
     /// An endpoint for `address` (`host:port`). It must be connected with this dialer as its connector.
     ///
     /// # Errors
@@ -192,9 +183,3 @@ pub type MaybeTlsStream = Box<dyn Io>;
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Io for S {}
-
-impl Connection for MaybeTlsStream {
-    fn connected(&self) -> Connected {
-        Connected::new()
-    }
-}

@@ -130,17 +130,37 @@ impl ServerTrust {
         Reloadable::over(ReloadedFiles::Authorities, files, move || trust.load(alpn.clone()))
     }
 
+    /// The configuration for connections to web servers, over HTTP/1.1.
+    ///
+    /// # Errors
+    /// If the certificate authorities cannot be read.
+    pub fn web_config(&self) -> Result<ClientConfig, SecurityError> {
+        self.load(vec![b"http/1.1".to_vec()])
+    }
+
     fn load(&self, alpn: Vec<Vec<u8>>) -> Result<ClientConfig, SecurityError> {
         let roots = match &self.ca {
             Some(ca) => authorities(ca)?,
             None => system_roots()?,
         };
-        let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-        let mut config =
-            config.map_err(|e| SecurityError(e.to_string()))?.with_root_certificates(roots).with_no_client_auth();
-        config.alpn_protocols = alpn;
-        Ok(config)
+        client_config(roots, alpn)
     }
+}
+
+/// A configuration that trusts no server, for a client that needs one even for plaintext.
+///
+/// # Errors
+/// If the cryptography supports no version of TLS.
+pub fn config_without_authorities() -> Result<ClientConfig, SecurityError> {
+    client_config(RootCertStore::empty(), Vec::new())
+}
+
+fn client_config(roots: RootCertStore, alpn: Vec<Vec<u8>>) -> Result<ClientConfig, SecurityError> {
+    let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let mut config =
+        config.map_err(|e| SecurityError(e.to_string()))?.with_root_certificates(roots).with_no_client_auth();
+    config.alpn_protocols = alpn;
+    Ok(config)
 }
 
 fn unusable<E: std::fmt::Display>(path: &Path) -> impl FnOnce(E) -> SecurityError {
@@ -187,7 +207,8 @@ fn system_roots() -> Result<RootCertStore, SecurityError> {
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {
         let why = found.errors.first().map_or_else(|| "there are none".to_owned(), ToString::to_string);
-        let text = format!("the system's certificate authorities cannot be read ({why}): name a file with --ca");
+        let advice = "name a file with --ca, or in SSL_CERT_FILE";
+        let text = format!("the system's certificate authorities cannot be read ({why}): {advice}");
         return Err(SecurityError(text));
     }
     Ok(roots)

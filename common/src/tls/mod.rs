@@ -21,7 +21,7 @@ use std::sync::Arc;
 use rustls::crypto::CryptoProvider;
 
 pub use dial::{DialError, Dialer, InvalidAddress, Io, MaybeTlsStream};
-pub use files::{PeerConfigs, PeerTls, PublicTls, ServerTrust};
+pub use files::{PeerConfigs, PeerTls, PublicTls, ServerTrust, config_without_authorities};
 pub use kind::PeerKind;
 pub use plaintext::Plaintext;
 pub use reload_failure::ReloadedFiles;

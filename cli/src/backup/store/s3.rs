@@ -9,10 +9,12 @@ use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{BackoffConfig, ClientConfigKey, ClientOptions, ObjectStore, RetryConfig};
 use omma_common::tls::ServerTrust;
+use url::Url;
 
 use super::http::WebConnector;
 use super::store_error::{BucketNames, StoreError};
 use crate::exit::innermost;
+use crate::http_client::Settings;
 
 /// Time limit of a request of at most 5 MiB and its response. With four at once, 350 KB/s are too slow.
 const REQUEST: Duration = Duration::from_secs(60);
@@ -57,12 +59,11 @@ pub(super) fn open(
         .with_connect_timeout(CONNECT);
     let region = builder.get_config_value(&Key::Region).unwrap_or_else(|| "us-east-1".to_owned());
     let endpoint = builder.get_config_value(&Key::S3Endpoint).or_else(|| builder.get_config_value(&Key::Endpoint));
-    let names = BucketNames {
-        bucket: bucket.to_owned(),
-        endpoint: endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com")),
-        region,
-    };
-    let connector = WebConnector::new(ServerTrust { ca: authorities });
+    let endpoint = endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
+    let settings = Settings { trust: ServerTrust { ca: authorities }, ..Settings::default() };
+    let route = Url::parse(&endpoint).map(|url| settings.proxies.route(&url)).unwrap_or_default();
+    let names = BucketNames { bucket: bucket.to_owned(), endpoint, route, region };
+    let connector = WebConnector::new(settings);
     let builder = builder.with_bucket_name(bucket).with_client_options(options).with_http_connector(connector);
     let prefix = Path::parse(prefix).map_err(StoreError::settings)?;
     let build = |max_retries, retry_timeout| {

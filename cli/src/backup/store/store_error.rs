@@ -1,13 +1,12 @@
 //! Explains errors of folders and object stores, and says what to do about them.
 
-use std::error::Error as StdError;
 use std::fmt::Display;
-use std::io;
 
 use object_store::Error;
 use object_store::client::HttpError;
 
-use crate::exit::innermost;
+use crate::exit::{find, innermost};
+use crate::http_client::RequestError;
 
 /// Why a folder or bucket cannot be read or written.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -48,6 +47,8 @@ impl StoreError {
 pub(super) struct BucketNames {
     pub(super) bucket: String,
     pub(super) endpoint: String,
+    /// The words that name the proxy on the way to the endpoint; empty without one.
+    pub(super) route: String,
     pub(super) region: String,
 }
 
@@ -66,7 +67,7 @@ const CREDENTIALS: [&str; 7] = [
 
 /// Explains `error`, which came of an attempt to do `what`. `names`: those of the bucket; `None` for a folder.
 pub(super) fn explain(what: &str, names: Option<&BucketNames>, error: &Error) -> StoreError {
-    let Some(BucketNames { bucket, endpoint, region }) = names else {
+    let Some(BucketNames { bucket, endpoint, route, region }) = names else {
         return StoreError::cannot(what, innermost(error));
     };
     let said = error.to_string();
@@ -81,12 +82,13 @@ pub(super) fn explain(what: &str, names: Option<&BucketNames>, error: &Error) ->
     }
     if let Some(failure) = find::<HttpError>(error) {
         let reason = innermost(failure);
-        return match find::<io::Error>(failure).map(io::Error::kind) {
-            Some(io::ErrorKind::PermissionDenied) => refused(format!(
+        return match find::<RequestError>(failure) {
+            Some(RequestError::Plaintext(_)) => refused(format!(
                 "{reason}: use https, or set AWS_ALLOW_HTTP=true, which lets everybody on the network read what is sent"
             )),
-            _ => unavailable(format!(
-                "cannot {what}: {endpoint} cannot be reached: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
+            Some(_) => StoreError::settings(reason),
+            None => unavailable(format!(
+                "cannot {what}: {endpoint} cannot be reached{route}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
             )),
         };
     }
@@ -110,22 +112,18 @@ pub(super) fn explain(what: &str, names: Option<&BucketNames>, error: &Error) ->
             let expected = element(&said, "Region").map(|region| format!("={region}")).unwrap_or_default();
             refused(format!("the bucket {bucket:?} is not in the region {region}: set AWS_REGION{expected}"))
         }
+        (_, Some(407)) => refused(format!("cannot {what}{route}: the proxy wants another user name or password")),
         ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => refused(format!(
-            "cannot {what}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a backup, \
-             s3:PutObject and s3:AbortMultipartUpload"
+            "cannot {what}{route}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
+             backup, s3:PutObject and s3:AbortMultipartUpload"
         )),
         (code, Some(status @ (429 | 500..))) => {
             let code = if code.is_empty() { status.to_string() } else { code.to_owned() };
             let advice = "run the command again later to continue";
-            unavailable(format!("cannot {what}: {endpoint} is not available ({code}); {advice}"))
+            unavailable(format!("cannot {what}: {endpoint} is not available{route} ({code}); {advice}"))
         }
         _ => StoreError::cannot(what, element(&said, "Message").unwrap_or(&said)),
     }
-}
-
-/// The outermost error of this type among `error` and its causes.
-pub(super) fn find<'a, T: StdError + 'static>(error: &'a (dyn StdError + 'static)) -> Option<&'a T> {
-    std::iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
 }
 
 /// Text of an element in the XML of an S3 error.
@@ -145,7 +143,7 @@ mod tests {
     use super::*;
 
     fn names() -> BucketNames {
-        BucketNames { bucket: "abc".into(), endpoint: "http://here".into(), region: "r1".into() }
+        BucketNames { bucket: "abc".into(), endpoint: "http://here".into(), route: String::new(), region: "r1".into() }
     }
 
     fn said(text: &str) -> StoreError {
@@ -186,13 +184,13 @@ mod tests {
 
     #[test]
     fn connection_errors_have_hints() {
-        let http = |kind, text: &str| {
-            let source = HttpError::new(object_store::client::HttpErrorKind::Connect, std::io::Error::new(kind, text));
+        let http = |source| {
+            let source = HttpError::new_boxed(object_store::client::HttpErrorKind::Connect, source);
             explain("read x", Some(&names()), &Error::Generic { store: "S3", source: Box::new(source) })
         };
-        let refused = http(std::io::ErrorKind::ConnectionRefused, "refused");
+        let refused = http("refused".into());
         assert!(refused.is_unavailable() && refused.to_string().contains("http://here cannot be reached: refused"));
-        let plain = http(std::io::ErrorKind::PermissionDenied, "1.2.3.4:9000 is not on loopback");
+        let plain = http(RequestError::Plaintext("1.2.3.4:9000".into()).into());
         assert!(plain.to_string().contains("AWS_ALLOW_HTTP=true"), "{plain}");
         assert!(said("PUT http://169.254.169.254/latest/api/token").to_string().contains("no credentials"));
         let full = Error::Generic { store: "L", source: std::io::Error::other("no space left").into() };

@@ -1,0 +1,45 @@
+//! Requests to a hub, and their errors.
+
+use std::fmt::Display;
+
+use reqwest::header::{ACCEPT_ENCODING, HeaderMap, HeaderValue, RANGE};
+use reqwest::{Response, StatusCode};
+use url::Url;
+
+use crate::exit::CliError;
+use crate::http_client::{HttpClient, RequestError, without_password};
+
+/// The connection failed or broke.
+pub(super) fn broken(url: &str, reason: impl Display) -> CliError {
+    let advice = "What was fetched is kept: run the command again to go on";
+    CliError::Unavailable(format!("cannot read {}: {reason}. {advice}", without_password(url)))
+}
+
+/// The answer is not valid.
+pub(super) fn no_hub(url: &str, reason: impl Display) -> CliError {
+    CliError::Failed(format!("{} is not a hub with Hugging Face's API: {reason}", without_password(url)))
+}
+
+/// The answer to a request for all bytes of `url` from `begin` on. Its status may be 200 where ranges are not
+/// supported.
+pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Response, CliError> {
+    // Of a compressed answer, a range would count the compressed bytes.
+    let mut headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))]);
+    if begin > 0 {
+        headers.insert(RANGE, format!("bytes={begin}-").parse().map_err(|e| no_hub(url, e))?);
+    }
+    let answer = client.get(Url::parse(url).map_err(|e| no_hub(url, e))?, &headers).await;
+    let answer = answer.map_err(|error| match error {
+        RequestError::Unreachable(_) | RequestError::GivenUp(_) => broken(url, error),
+        RequestError::Plaintext(_) | RequestError::Unusable(_) => {
+            CliError::Failed(format!("cannot read {}: {error}", without_password(url)))
+        }
+    })?;
+    let (status, at) = (answer.status(), answer.url());
+    if status.is_success() {
+        return Ok(answer);
+    }
+    let is_passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+    let error = if is_passing { CliError::Unavailable } else { CliError::Failed };
+    Err(error(format!("{} answered {status}{}", without_password(at.as_str()), client.route(at))))
+}
