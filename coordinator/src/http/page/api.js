@@ -61,7 +61,13 @@ export async function request(path, { quiet = false, headers = {}, ...options } 
   }
 }
 
-const json = async (...all) => (await request(...all)).json();
+/** Parses JSON. Integers that a number would round become BigInts. That is slower, so only texts with such digits take it. */
+function parsed(text) {
+  const exact = (_, value, { source = '' } = {}) => (/^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value);
+  return JSON.parse(text, /[:,[]-?\d{16}/.test(text) ? exact : undefined);
+}
+
+const json = async (...all) => parsed(await (await request(...all)).text());
 const posted = (body, options) => ({ ...options, method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } });
 const at = (collection, rest = '') => `v1/collections/${coded(collection)}${rest}`;
 

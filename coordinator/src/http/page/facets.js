@@ -10,7 +10,13 @@ const MANY = 500;
 
 const escaped = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
 const named = (name) => (/^(?!not$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
-const literal = (value) => (typeof value === 'string' ? escaped(value, "'") : value.time ?? String(value));
+
+function literal(value) {
+  if (typeof value === 'string') return escaped(value, "'");
+  // Written in full, a large floating-point number would be read as an integer of another value.
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
+  return value.time ?? String(value);
+}
 
 const within = (filter, condition) => ` and ${filter} `.includes(` and ${condition} `);
 const without = (filter, condition) => ` and ${filter} `.replace(` and ${condition} `, () => ' ').trim().replace(/^and( |$)/, '');
