@@ -12,6 +12,7 @@ mod collections;
 mod examples;
 mod failure;
 mod form;
+mod id_path;
 mod images;
 mod ingest;
 mod list;

@@ -11,25 +11,35 @@ use tonic::Code;
 use super::failure::RestError;
 use crate::config::HttpArgs;
 
-/// Why a page of another web site gets nothing.
-const FOREIGN: &str = "pages of other origins may not use this port without --http-origin";
+/// Why a page of another web site gets nothing. Our own page looks like one if a proxy replaces `Host`.
+const FOREIGN: &str = "pages of other origins may not use this port without --http-origin; a proxy in front of it must \
+                       pass the Host header on";
 
 /// What browsers say of a request: which site's page makes it, and whether somebody follows a link.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
+/// Tells browsers which sites may embed an answer. To a plain HTTP address, they do not say which site asks.
+const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
+
 /// What pages of other web sites may send and see.
 const SHARED: [(HeaderName, &str); 4] = [
-    (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, PUT, POST, DELETE"),
+    (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, PUT, POST, PATCH, DELETE"),
     (header::ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type, idempotency-key, omma-session-token"),
     (header::ACCESS_CONTROL_EXPOSE_HEADERS, "omma-session-token, retry-after"),
-    (header::VARY, "origin"),
+    (RESOURCE_POLICY, "cross-origin"),
 ];
 
-/// Lets pages of `origin` see an answer.
-pub(super) fn admit(response: &mut Response<Body>, origin: HeaderValue) {
-    response.headers_mut().extend(SHARED.map(|(name, value)| (name, HeaderValue::from_static(value))));
-    response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+/// Lets pages of `origin`, which [`check`] has returned, see an answer, and no other site.
+pub(super) fn share(response: &mut Response<Body>, origin: Option<HeaderValue>) {
+    let headers = response.headers_mut();
+    headers.insert(header::VARY, HeaderValue::from_static("origin"));
+    headers.insert(RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
+    let Some(origin) = origin else { return };
+    for (name, value) in SHARED {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
 }
 
 /// Refuses a request with a foreign `Host` or `Origin`. Returns the origin if it is another web site that is allowed.
@@ -45,23 +55,32 @@ pub(super) fn check(headers: &HeaderMap, allowed: &HttpArgs) -> Result<Option<He
         let message = format!("this port does not serve the host {name:?}: --http-host {name} allows it");
         return refused(StatusCode::MISDIRECTED_REQUEST, message);
     }
-    // Browsers send this header with every request that can change something.
-    let Some(sent) = headers.get(header::ORIGIN) else {
-        // Without it another site's page may show pictures or follow links. Links are fine.
-        let is_foreign = matches!(text(FETCH_SITE), Some("cross-site" | "same-site"));
-        return match is_foreign && text(FETCH_MODE) != Some("navigate") && allowed.http_origin.is_empty() {
-            true => refused(StatusCode::FORBIDDEN, FOREIGN.to_owned()),
-            false => Ok(None),
-        };
+    let named = |origin: &str| {
+        let is_named = allowed.http_origin.iter().any(|one| origin.eq_ignore_ascii_case(one.trim_end_matches('/')));
+        HeaderValue::from_str(origin).ok().filter(|_| is_named)
     };
-    let origin = text(header::ORIGIN).unwrap_or_default();
-    if origin.parse::<Uri>().is_ok_and(|origin| origin.authority() == Some(&host)) {
-        return Ok(None);
+    // Browsers send `Origin` with every request that can change something.
+    let (is_foreign, admitted) = if headers.contains_key(header::ORIGIN) {
+        let origin = text(header::ORIGIN).unwrap_or_default();
+        if origin.parse::<Uri>().is_ok_and(|origin| origin.authority() == Some(&host)) {
+            return Ok(None);
+        }
+        (true, named(origin))
+    } else {
+        // Without it another site's page may show pictures or follow links. Links are fine.
+        let is_other_site = matches!(text(FETCH_SITE), Some("cross-site" | "same-site"));
+        let page = text(header::REFERER).and_then(origin_of);
+        (is_other_site && text(FETCH_MODE) != Some("navigate"), page.as_deref().and_then(named))
+    };
+    if is_foreign && admitted.is_none() {
+        return refused(StatusCode::FORBIDDEN, FOREIGN.to_owned());
     }
-    match allowed.http_origin.iter().any(|one| origin.eq_ignore_ascii_case(one.trim_end_matches('/'))) {
-        true => Ok(Some(sent.clone())),
-        false => refused(StatusCode::FORBIDDEN, FOREIGN.to_owned()),
-    }
+    Ok(admitted)
+}
+
+fn origin_of(url: &str) -> Option<String> {
+    let url: Uri = url.parse().ok()?;
+    Some(format!("{}://{}", url.scheme()?, url.authority()?))
 }
 
 #[cfg(test)]
@@ -95,17 +114,41 @@ mod tests {
     }
 
     #[test]
-    fn other_sites_show_no_pictures_of_ours() {
-        for (site, mode, passes) in [
-            ("cross-site", "no-cors", false),
-            ("same-site", "no-cors", false),
-            ("cross-site", "navigate", true),
-            ("same-origin", "no-cors", true),
-            ("none", "navigate", true),
+    fn only_the_named_site_shows_pictures_of_ours() {
+        let allowed = HttpArgs { http_origin: vec!["https://app.example".to_owned()], ..HttpArgs::default() };
+        // The policy of the answer; `None`: the request is refused.
+        for (site, mode, page, policy) in [
+            ("cross-site", "no-cors", "https://app.example/a?b", Some("cross-origin")),
+            ("cross-site", "no-cors", "https://evil.example/https://app.example", None),
+            ("cross-site", "no-cors", "https://app.example.evil.example/", None),
+            ("cross-site", "no-cors", "", None),
+            ("same-site", "no-cors", "http://localhost:3000/", None),
+            ("cross-site", "navigate", "https://evil.example/", Some("same-origin")),
+            ("same-origin", "no-cors", "", Some("same-origin")),
+            ("none", "navigate", "", Some("same-origin")),
+            ("", "", "https://evil.example/", Some("same-origin")),
+            ("", "", "https://app.example/", Some("cross-origin")),
         ] {
-            let headers = [(header::HOST, "localhost:8080"), (FETCH_SITE, site), (FETCH_MODE, mode)];
-            let headers = headers.map(|(name, value)| (name, HeaderValue::from_static(value)));
-            assert_eq!(check(&HeaderMap::from_iter(headers), &HttpArgs::default()).is_ok(), passes, "{site} {mode}");
+            let headers =
+                [(header::HOST, "localhost:8080"), (FETCH_SITE, site), (FETCH_MODE, mode), (header::REFERER, page)];
+            let headers = HeaderMap::from_iter(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+            let sent = check(&headers, &allowed).ok().map(|origin| shared(origin)[RESOURCE_POLICY].clone());
+            assert_eq!(sent, policy.map(HeaderValue::from_static), "{site} {mode} {page}");
         }
+    }
+
+    #[test]
+    fn the_named_site_may_use_every_route() {
+        let headers = shared(Some(HeaderValue::from_static("https://app.example")));
+        let methods = headers[header::ACCESS_CONTROL_ALLOW_METHODS].to_str().unwrap();
+        for route in crate::http::routes::ROUTES {
+            assert!(methods.split(", ").any(|method| route.method == method), "{} {}", route.method, route.path);
+        }
+    }
+
+    fn shared(origin: Option<HeaderValue>) -> HeaderMap {
+        let mut response = Response::default();
+        share(&mut response, origin);
+        response.into_parts().0.headers
     }
 }

@@ -153,7 +153,11 @@ pub(super) fn router(gateway: &Gateway, page_config: PageConfig) -> Router {
             "/page/{name}",
             get(async |Path(name): Path<String>, request: Request<Body>| page::answer(&name, request.headers())),
         )
-        .fallback(async || not_found("unknown path: /v1/openapi.json lists all routes"))
+        .fallback(async || {
+            not_found(
+                "unknown path: /v1/openapi.json lists all routes; a proxy must remove its own prefix from the path",
+            )
+        })
         .method_not_allowed_fallback(async || {
             let message = "this path does not allow the method: /v1/openapi.json lists all routes";
             RestError::http(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).answer("")

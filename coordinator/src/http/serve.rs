@@ -19,6 +19,7 @@ use tonic::transport::server::Connected;
 use tower::ServiceExt;
 
 use super::call::Gateway;
+use super::id_path::escape_id;
 use super::page::PageConfig;
 use super::{origin, page, routes};
 use crate::config::HttpArgs;
@@ -75,17 +76,16 @@ async fn answer_all(connection: Connection, router: Router, allowed: Arc<HttpArg
     let _ = served.await;
 }
 
-async fn answer(request: Request<Body>, router: Router, allowed: &HttpArgs) -> Response<Body> {
+async fn answer(mut request: Request<Body>, router: Router, allowed: &HttpArgs) -> Response<Body> {
     let origin = origin::check(request.headers(), allowed);
+    escape_id(request.uri_mut());
     let mut response = match &origin {
         // A browser asks whether the page may send its request.
         Ok(Some(_)) if request.method() == Method::OPTIONS => Response::new(Body::empty()),
         Ok(_) => router.oneshot(request).await.unwrap_or_else(|never: Infallible| match never {}),
-        Err(failure) => failure.answer(""),
+        Err(failure) => page::instead_of(failure.answer(""), &request),
     };
     page::protect(&mut response);
-    if let Ok(Some(origin)) = origin {
-        origin::admit(&mut response, origin);
-    }
+    origin::share(&mut response, origin.ok().flatten());
     response
 }

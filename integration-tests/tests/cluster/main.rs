@@ -21,6 +21,7 @@ mod folders;
 mod full_disk;
 mod hostile;
 mod lists;
+mod nginx;
 mod observability;
 mod page;
 mod peer_bytes;

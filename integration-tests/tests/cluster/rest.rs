@@ -129,6 +129,7 @@ async fn pictures_go_in_and_are_found_over_http() -> Result<()> {
     cluster(&rest).await?;
     mistakes(&rest).await?;
     page(&rest).await?;
+    crate::nginx::check(port, &run).await?;
     process.terminate(Duration::from_secs(20))
 }
 

@@ -11,12 +11,17 @@ class ApiError extends Error {
 
   /** Whether a retry may succeed. */
   get passing() {
-    return this.status === 0 || this.status === 429 || this.status === 503;
+    return this.status === 0 || [429, 502, 503].includes(this.status);
   }
 
   /** Whether the request is invalid. */
   get refused() {
     return this.status >= 400 && this.status < 500 && !this.passing;
+  }
+
+  /** Whether Omma takes this page for one of another site. Refusals of keys have a reason. */
+  get aboutHost() {
+    return this.code === 'PERMISSION_DENIED' && !this.reason;
   }
 
   /** Whether a picture cannot be read. */
@@ -30,13 +35,21 @@ class ApiError extends Error {
   }
 }
 
-/** `ask(refused)` is set by the page: asks the user for a key. `refused`: the last key was refused. Returns null without a key. */
-export const access = { ask: async () => null, get key() { return sessionStorage.getItem(KEY); } };
+/** The page sets two functions. `ask(refused)` asks the user for a key. `refused`: the last key was refused. Returns null
+ * without a key. `explain(error)` says why the page is refused under its address. */
+export const access = { ask: async () => null, explain: () => {}, get key() { return sessionStorage.getItem(KEY); } };
 let asking = null;
+
+/** What a proxy means by the statuses that it sends without Omma's JSON. */
+const OF_PROXY = {
+  404: 'The proxy in front of Omma does not pass this path on.',
+  413: 'The proxy in front of Omma refuses a request of this size. In nginx, raise client_max_body_size.',
+  502: 'The proxy cannot reach Omma.',
+};
 
 async function errorOf(response) {
   const { error = {} } = await response.json().catch(() => ({}));
-  const sentence = (error.message || error.fields?.[0]?.description || `The server answered ${response.status}.`).replace(/^parts\[\d+\]\./, '').replace(/\w$/, '$&.');
+  const sentence = (error.message || error.fields?.[0]?.description || OF_PROXY[response.status] || `The server answered ${response.status}.`).replace(/^parts\[\d+\]\./, '').replace(/\w$/, '$&.');
   return new ApiError(sentence[0].toUpperCase() + sentence.slice(1), { ...error, status: response.status, retryAfter: Number(response.headers.get('retry-after')) || 0 });
 }
 
@@ -52,7 +65,11 @@ export async function request(path, { quiet = false, headers = {}, ...options } 
       throw new ApiError('The server does not answer.');
     }
     if (response.ok) return response;
-    if (response.status !== 401 || quiet) throw await errorOf(response);
+    if (response.status !== 401 || quiet) {
+      const error = await errorOf(response);
+      if (error.aboutHost) access.explain(error);
+      throw error;
+    }
     if (access.key !== key) continue;
     asking ??= access.ask(key !== null).finally(() => { asking = null; });
     const fresh = await asking;

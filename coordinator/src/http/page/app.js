@@ -290,6 +290,7 @@ async function start() {
   clearInterval(late);
 }
 
+$('#unloaded').remove();
 history.scrollRestoration = 'manual';
 addEventListener('popstate', () => restoreFromUrl());
 addEventListener('scroll', () => {
