@@ -24,6 +24,8 @@ struct OpenSnapshot {
     uid: u64,
     table: TableView,
     last_used: Instant,
+    /// Its last page was read. It only stays in case that answer was lost.
+    finished: bool,
 }
 
 /// The backup snapshots of a replica, by id.
@@ -37,6 +39,11 @@ impl BackupSnapshots {
     }
 }
 
+/// One collection gets at most half of the free snapshots, so that others can get one.
+fn has_room(open: &HashMap<u64, OpenSnapshot>, uid: u64) -> bool {
+    open.values().filter(|other| other.uid == uid).count() < MAX_SNAPSHOTS.saturating_sub(open.len())
+}
+
 impl ImageState {
     /// Takes a backup snapshot of a collection. The caller adds the node id.
     pub fn backup_snapshot(&self, uid: u64) -> Result<BeginGroupBackupResponse, StateError> {
@@ -47,13 +54,17 @@ impl ImageState {
         let image_count = data.collections.stored(uid).map_or(0, |stored| stored.image_count);
         self.inner.backup_snapshots.drop_idle();
         let mut open = self.inner.backup_snapshots.0.lock();
-        // One collection gets at most half of the free snapshots, so that others can get one.
-        let free = MAX_SNAPSHOTS.saturating_sub(open.len());
-        if free == 0 || open.values().filter(|other| other.uid == uid).count() >= free {
+        if !has_room(&open, uid) {
+            open.retain(|_, snapshot| !snapshot.finished);
+        }
+        if !has_room(&open, uid) {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let backup_id = rand::random_range(1..u64::MAX);
-        open.insert(backup_id, OpenSnapshot { uid, table: data.table.view(), last_used: Instant::now() });
+        open.insert(
+            backup_id,
+            OpenSnapshot { uid, table: data.table.view(), last_used: Instant::now(), finished: false },
+        );
         Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index: data.applied(), image_count })
     }
 
@@ -83,6 +94,9 @@ impl ImageState {
                 return Ok(page);
             }
             page.records.push(BackupRecord { key, record: Some(record) });
+        }
+        if let Some(snapshot) = self.inner.backup_snapshots.0.lock().get_mut(&id) {
+            snapshot.finished = true;
         }
         page.done = true;
         Ok(page)
@@ -168,6 +182,20 @@ mod tests {
 
     fn apply_one(state: &ImageState, index: u64, command: Command) {
         apply(state, index, command);
+    }
+
+    #[test]
+    fn finished_snapshots_make_room_and_others_stay() {
+        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let state = open(&dir);
+        apply(&state, 1, put(&mut rng, 1));
+        let unread = state.backup_snapshot(UID).unwrap();
+        for _ in 0..2 * MAX_SNAPSHOTS {
+            let snapshot = state.backup_snapshot(UID).unwrap();
+            // The second time is a retry.
+            assert_eq!(read_all(&state, &snapshot, 10).unwrap(), read_all(&state, &snapshot, 10).unwrap());
+        }
+        assert_eq!(read_all(&state, &unread, 10).unwrap().len(), 1);
     }
 
     #[test]
