@@ -4683,6 +4683,9 @@ pub struct BeginBackupResponse {
     pub map_epoch: u64,
     #[prost(message, repeated, tag = "3")]
     pub group_backups: ::prost::alloc::vec::Vec<GroupBackup>,
+    /// See GetClusterStatusResponse.cluster_id. Uids of collections and epochs are only unique within a cluster.
+    #[prost(string, tag = "4")]
+    pub cluster_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for BeginBackupResponse {
     const NAME: &'static str = "BeginBackupResponse";
@@ -4765,6 +4768,10 @@ pub struct RestoreImagesRequest {
     /// See PutImagesRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// COLLECTION_NOT_FOUND unless the collection has this uid, so that all calls of a restore write to the same one.
+    /// 0: any collection.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for RestoreImagesRequest {
     const NAME: &'static str = "RestoreImagesRequest";
@@ -4935,7 +4942,8 @@ pub mod backup_service_client {
                 .insert(GrpcMethod::new("omma.v1.BackupService", "ReadBackup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores images exactly as they were. Images that exist already are not changed.
+        /// Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that
+        /// flags have lowered do not apply, because the images may be older than the flags.
         pub async fn restore_images(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
@@ -4993,7 +5001,8 @@ pub mod backup_service_server {
             tonic::Response<super::ReadBackupResponse>,
             tonic::Status,
         >;
-        /// Stores images exactly as they were. Images that exist already are not changed.
+        /// Stores images exactly as they were. They replace other images with the same ids. Limits of ids and attributes that
+        /// flags have lowered do not apply, because the images may be older than the flags.
         async fn restore_images(
             &self,
             request: tonic::Request<super::RestoreImagesRequest>,
