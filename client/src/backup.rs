@@ -1,7 +1,8 @@
 //! Backups: reads a consistent snapshot of each shard group, and restores it.
 
 use omma_proto::v1::{
-    BackupImage, BeginBackupRequest, BeginBackupResponse, ReadBackupRequest, ReadBackupResponse, RestoreImagesRequest,
+    BackupImage, BeginBackupRequest, BeginBackupResponse, Collection, ReadBackupRequest, ReadBackupResponse,
+    RestoreImagesRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -28,9 +29,11 @@ impl Omma {
         self.call("ReadBackup", request, send).await
     }
 
-    /// Restores up to 256 images exactly as they were. Images that exist already are not changed.
-    pub async fn restore_images(&self, collection: &str, images: Vec<BackupImage>) -> Result<u32, ClientError> {
-        let request = RestoreImagesRequest { collection: collection.to_owned(), images, request_id: new_request_id() };
+    /// Restores up to 256 images exactly as they were. They replace other images with the same ids. Fails if the
+    /// collection has been deleted, even if another one has its name now.
+    pub async fn restore_images(&self, into: &Collection, images: Vec<BackupImage>) -> Result<u32, ClientError> {
+        let (collection, collection_uid) = (into.name.clone(), into.uid);
+        let request = RestoreImagesRequest { collection, collection_uid, images, request_id: new_request_id() };
         let send = |request| async move { self.backups().restore_images(request).await };
         Ok(self.call("RestoreImages", request, send).await?.restored_count)
     }

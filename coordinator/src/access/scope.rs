@@ -68,7 +68,7 @@ scopes! {
     BatchSearchRequest => CollectionOrAlias(collection),
     BeginBackupRequest => CollectionOrAlias(collection),
     ReadBackupRequest => CollectionOrAlias(collection),
-    RestoreImagesRequest => CollectionOrAlias(collection),
+    RestoreImagesRequest => of(collection, collection_uid),
     ListCollectionsRequest => Deferred,
     ListAliasesRequest => Deferred,
     GetClusterStatusRequest => Cluster,

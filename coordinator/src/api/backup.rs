@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES};
 use omma_common::retry::Backoff;
 use omma_common::slot::SLOTS;
 use omma_common::vector;
@@ -26,6 +27,8 @@ const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 const MICROS: i64 = 1_000_000;
 /// Tolerated deviation of a stored embedding's length from 1.
 const LENGTH_TOLERANCE: f32 = 1e-3;
+/// Room for `omma.colours`, which a shard node adds after the attributes of a put were checked.
+const ADDED_ATTRIBUTE_BYTES: usize = 1 << 10;
 
 /// Names a snapshot on a replica, because coordinators keep no state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +70,10 @@ pub(super) async fn begin(
     if map_without_moves(&context).await?.last_move_id != map.last_move_id {
         return Err(moving());
     }
-    Ok(pb::BeginBackupResponse { collection: Some(collection.entry.clone()), map_epoch: map.epoch, group_backups })
+    // `collection` is from a cached map, which may lack the latest change of its settings.
+    let latest = map.collections.get(&collection.entry.name).filter(|c| c.entry.uid == collection.entry.uid);
+    let Collection { entry, cluster_id, .. } = Collection::clone(latest.unwrap_or(&collection));
+    Ok(pb::BeginBackupResponse { collection: Some(entry), map_epoch: map.epoch, group_backups, cluster_id })
 }
 
 /// The map, if no slots are moving. Images in moving slots could be in the snapshots of both groups, or of neither.
@@ -135,7 +141,7 @@ pub(super) async fn restore(
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
     validate::request_id(&request.request_id)?;
     validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
-    let (cluster, deadline, limits) = (context.cluster(), context.deadline, &context.coordinator.limits);
+    let (cluster, deadline, limits) = (context.cluster(), context.deadline, &stored(context.coordinator.limits));
     let checked = |(i, image)| record(&format!("images[{i}]"), image, collection.dimension(), limits);
     let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
     let (collection, request_id) = (&collection, &request_id_or_new(&request.request_id));
@@ -157,6 +163,12 @@ pub(super) async fn restore(
             return written.map(|_| pb::RestoreImagesResponse { restored_count: request.images.len() as u32 });
         }
     }
+}
+
+/// The limits of images that were stored before. Flags do not lower them: the images may be older than the flags.
+fn stored(limits: Limits) -> Limits {
+    let max_attribute_bytes = MAX_ATTRIBUTE_BYTES + ADDED_ATTRIBUTE_BYTES;
+    Limits { max_id_bytes: MAX_ID_BYTES, max_attributes: MAX_ATTRIBUTES, max_attribute_bytes, ..limits }
 }
 
 /// Keeps the embedding unchanged: normalising it again would change its last bits.
@@ -201,7 +213,7 @@ mod tests {
 
     #[test]
     fn invalid_images_are_not_restored() {
-        let read = |image: &pb::BackupImage| record("images[0]", image, 2, &Limits::default());
+        let read = |image: &pb::BackupImage| record("images[0]", image, 2, &stored(Limits::default()));
         let image = |values: &[f32]| pb::BackupImage {
             id: "a".into(),
             embedding: vector::to_bytes(values).to_vec(),

@@ -212,7 +212,7 @@ mod tests {
             backup_token: "7-2-1f".into(),
             page_token: "4096".into(),
         });
-        seed!(RestoreImagesRequest { collection, images: vec![stored], request_id });
+        seed!(RestoreImagesRequest { collection, images: vec![stored], request_id, collection_uid: 0 });
         seed!(DrainNodeRequest { node: node.clone(), ..Default::default() });
         seed!(UndrainNodeRequest { node: node.clone(), ..Default::default() });
         seed!(RemoveNodeRequest { node, ..Default::default() });

@@ -44,7 +44,7 @@ const ASKED: &str = "performance.getEntriesByType('resource').map(({ name }) => 
 /// Restores images with thumbnails, as from a backup, so that no picture is encoded.
 async fn store(omma: &Omma) -> Result<()> {
     let made = omma.create_collection("thousand", None).await?;
-    let dimension = made.vector_space.map_or(0, |space| space.dimension as usize);
+    let dimension = made.vector_space.as_ref().map_or(0, |space| space.dimension as usize);
     let thumbnails = (0..SHAPES).map(|n| Ok(jpeg(&draw(n, 24 + 2 * n as u32, 48), 60)?.to_vec()));
     let thumbnails = thumbnails.collect::<Result<Vec<_>>>()?;
     let mut rng = generator(1, 1);
@@ -55,7 +55,7 @@ async fn store(omma: &Omma) -> Result<()> {
     };
     let images: Vec<_> = (0..PICTURES).map(&mut image).collect();
     for some in images.chunks(250) {
-        omma.restore_images("thousand", some.to_vec()).await?;
+        omma.restore_images(&made, some.to_vec()).await?;
     }
     Ok(())
 }
