@@ -95,9 +95,9 @@ pub(crate) enum Command {
     Get(get::GetArgs),
     /// Delete images, by id or by a filter
     Delete(delete::DeleteArgs),
-    /// Back up a collection to a folder or an object store
+    /// Back up a collection, or all collections and aliases, to a folder or an object store
     Backup(backup::BackupArgs),
-    /// Restore a collection from a backup
+    /// Restore the collections and aliases of a backup
     Restore(backup::RestoreArgs),
     /// Drain and remove nodes, set the number of shard groups, show and pause moves
     #[command(subcommand)]

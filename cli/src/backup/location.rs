@@ -42,6 +42,17 @@ impl BackupLocation {
         Ok(Self::Bucket { name: name.to_owned(), prefix: prefix.to_owned() })
     }
 
+    /// The location of a subfolder.
+    pub(super) fn join(&self, folder: &str) -> Self {
+        match self {
+            Self::Folder(path) => Self::Folder(path.join(folder)),
+            Self::Bucket { name, prefix } => {
+                let separator = if prefix.is_empty() { "" } else { "/" };
+                Self::Bucket { name: name.clone(), prefix: format!("{prefix}{separator}{folder}") }
+            }
+        }
+    }
+
     /// Full name of a file at this location, for messages.
     pub(crate) fn of(&self, name: &str) -> String {
         match self {
@@ -83,6 +94,7 @@ mod tests {
             let location = parse(text).unwrap();
             assert_eq!(location, BackupLocation::Bucket { name: name.into(), prefix: prefix.into() }, "{text}");
             assert_eq!(location.of("x"), of);
+            assert_eq!(location.join("x"), parse(of).unwrap());
         }
         assert_eq!(BackupLocation::Folder("/a".into()).of("x"), "/a/x");
     }

@@ -1,23 +1,28 @@
 //! Manifests of a backup. A group's manifest is written after all its parts, the manifest of the whole backup last.
 
+use std::collections::BTreeMap;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::layout::MANIFEST;
 use super::part::Part;
+use super::settings::Settings;
 use super::store::Store;
 use crate::exit::CliError;
 
 pub(crate) const FORMAT: u32 = 1;
 
-/// File name of the whole backup's manifest.
-pub(crate) const NAME: &str = "manifest.json";
 /// Largest accepted manifest. A backup of a billion images has about 4,000 parts.
 const LARGEST: u64 = 64 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupManifest {
     pub(crate) format: u32,
-    /// Id of the collection. It is never reused.
+    /// Empty in backups of earlier versions.
+    #[serde(default)]
+    pub(crate) cluster_id: String,
+    /// Id of the collection. Its cluster never reuses it.
     pub(crate) collection_uid: u64,
     /// Epoch of the cluster map that assigned the slots to the groups.
     pub(crate) map_epoch: u64,
@@ -30,37 +35,60 @@ pub(crate) struct GroupManifest {
     pub(crate) parts: Vec<Part>,
 }
 
+impl GroupManifest {
+    /// Whether the images are known to be of this collection of this cluster.
+    pub(crate) fn is_of(&self, cluster_id: &str, collection_uid: u64) -> bool {
+        !cluster_id.is_empty() && self.cluster_id == cluster_id && self.collection_uid == collection_uid
+    }
+}
+
+/// A backup of one collection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
+    /// The collection's own name. In backups of earlier versions it may be an alias.
     pub(crate) collection: String,
-    pub(crate) vector_space: String,
-    pub(crate) dimension: u32,
-    /// Name of the enum value in the protocol.
-    #[serde(default)]
-    pub(crate) quantization: String,
-    #[serde(default)]
-    pub(crate) without_thumbnails: bool,
-    #[serde(default)]
-    pub(crate) picture_url: String,
-    #[serde(default)]
-    pub(crate) expiry_attribute: String,
+    #[serde(flatten)]
+    pub(crate) settings: Settings,
     pub(crate) images: u64,
     /// Digest of all images, whatever group they are in.
     pub(crate) digest: String,
     pub(crate) groups: Vec<GroupManifest>,
 }
 
-/// File name of a group's manifest.
-pub(crate) fn group_name(group: u32) -> String {
-    format!("group-{group}.json")
+impl Manifest {
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
+        self.groups.iter().flat_map(|group| &group.parts)
+    }
+}
+
+/// A backup of all collections and aliases.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClusterManifest {
+    pub(crate) format: u32,
+    /// The digest of each collection, by its name.
+    pub(crate) collections: BTreeMap<String, String>,
+    /// The collection of each alias.
+    pub(crate) aliases: BTreeMap<String, String>,
+}
+
+/// The manifest of a finished backup.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(untagged, expecting = "it is not the manifest of a backup")]
+pub(crate) enum Finished {
+    Collection(Manifest),
+    Cluster(ClusterManifest),
+}
+
+/// Reads the manifest of a whole backup; `None` if there is no finished backup.
+pub(crate) async fn finished(store: &Store) -> Result<Option<Finished>, CliError> {
+    read(store, MANIFEST).await
 }
 
 /// Reads a manifest; `None` if there is none.
 pub(crate) async fn read<T: DeserializeOwned>(store: &Store, name: &str) -> Result<Option<T>, CliError> {
     let Some(bytes) = store.read(name, LARGEST).await? else { return Ok(None) };
-    let damaged = |why: String| CliError::Failed(format!("{} is damaged: {why}", store.location.of(name)));
-    decode(&bytes).map(Some).map_err(damaged)
+    decode(&bytes).map(Some).map_err(|problem| CliError::Failed(format!("{} {problem}", store.location.of(name))))
 }
 
 /// Writes a manifest atomically. It is durable when this returns.
@@ -74,41 +102,64 @@ fn encode(manifest: &impl Serialize) -> Result<Vec<u8>, String> {
     Ok(format!("blake3 {}\n{json}", blake3::hash(json.as_bytes()).to_hex()).into_bytes())
 }
 
+/// The error continues the sentence "the file …".
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "it is not text")?;
-    let (sum, json) = text.split_once('\n').ok_or("it has no checksum")?;
-    if sum.trim_start_matches("blake3 ") != blake3::hash(json.as_bytes()).to_hex().as_str() {
-        return Err("its checksum is wrong".into());
+    #[derive(Deserialize)]
+    struct Versioned {
+        format: u32,
     }
-    serde_json::from_str(json).map_err(|e| e.to_string())
+    let text = std::str::from_utf8(bytes).map_err(|_| "is damaged: it is not text")?;
+    let (sum, json) = text.split_once('\n').ok_or("is damaged: it has no checksum")?;
+    if sum.trim_start_matches("blake3 ") != blake3::hash(json.as_bytes()).to_hex().as_str() {
+        return Err("is damaged: its checksum is wrong".into());
+    }
+    let damaged = |error| format!("is damaged: {error}");
+    match serde_json::from_str::<Versioned>(json).map_err(damaged)?.format {
+        FORMAT => serde_json::from_str(json).map_err(damaged),
+        other => Err(format!("has format {other}; this version reads {FORMAT}")),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    /// As the first version wrote it.
+    fn first_version() -> Value {
+        let part = json!({ "file": "group-1-00000.part", "images": 7, "bytes": 99, "blake3": "00" });
+        let group = json!({
+            "format": 1, "collection_uid": 1, "map_epoch": 2, "group_id": 1, "applied_index": 9, "images": 7,
+            "digest": "00", "parts": [part],
+        });
+        json!({
+            "format": 1, "collection": "a", "vector_space": "s", "dimension": 4, "images": 7, "digest": "00",
+            "groups": [group],
+        })
+    }
 
     #[test]
     fn a_manifest_is_whole_or_refused() {
-        let manifest = Manifest {
-            format: FORMAT,
-            collection: "a".into(),
-            vector_space: "s".into(),
-            dimension: 4,
-            quantization: String::new(),
-            without_thumbnails: false,
-            picture_url: String::new(),
-            expiry_attribute: String::new(),
-            images: 7,
-            digest: "00".into(),
-            groups: Vec::new(),
-        };
+        let manifest: Manifest = serde_json::from_value(first_version()).unwrap();
         let whole = encode(&manifest).unwrap();
-        assert_eq!(decode::<Manifest>(&whole), Ok(manifest));
+        assert_eq!(decode(&whole), Ok(Finished::Collection(manifest)));
         for at in 7..whole.len() {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
-            assert!(decode::<Manifest>(&flipped).is_err(), "byte {at}");
+            assert!(decode::<Finished>(&flipped).is_err(), "byte {at}");
         }
-        (0..whole.len()).for_each(|length| assert!(decode::<Manifest>(&whole[..length]).is_err(), "{length} bytes"));
+        (0..whole.len()).for_each(|length| assert!(decode::<Finished>(&whole[..length]).is_err(), "{length} bytes"));
+    }
+
+    #[test]
+    fn earlier_manifests_are_read_and_later_ones_refused() {
+        let mut json = first_version();
+        json["expiry_attribute"] = "until".into();
+        let Ok(Finished::Collection(manifest)) = decode(&encode(&json).unwrap()) else { panic!("it is not read") };
+        assert_eq!(manifest.settings.options().expiry_attribute, "until");
+        assert!(!manifest.groups[0].is_of("", 1) && !manifest.groups[0].is_of("a", 1), "its cluster is unknown");
+        json["format"] = 2.into();
+        assert!(decode::<Finished>(&encode(&json).unwrap()).unwrap_err().contains("has format 2"));
     }
 }

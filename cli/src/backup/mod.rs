@@ -1,96 +1,123 @@
-//! `omma backup` and `omma restore`: copy a collection to a folder or an object store, and into any cluster.
+//! `omma backup` and `omma restore`: copy collections to a folder or an object store, and into any cluster.
 
+mod layout;
 mod location;
 mod manifest;
 mod part;
 mod read;
 mod restore;
+mod send;
+mod series;
+mod settings;
 mod store;
+mod take;
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
-use clap::Args;
-use futures::future::try_join_all;
-use serde_json::json;
+use clap::{ArgGroup, Args};
+use omma_client::Omma;
+use serde_json::{Value, json};
 
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::output::note;
-use crate::progress;
 use crate::text::count;
 pub(crate) use location::{BackupLocation, is_bucket};
-use manifest::{FORMAT, GroupManifest, Manifest};
-use part::SetDigest;
+use manifest::{GroupManifest, Manifest};
 pub(crate) use restore::{RestoreArgs, run as run_restore};
+use series::Origin;
 pub(crate) use store::{Purpose, Store, StoreError};
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("what").required(true))]
 pub(crate) struct BackupArgs {
-    /// Name of the collection.
-    collection: String,
+    /// Name or alias of the collection.
+    #[arg(group = "what")]
+    collection: Option<String>,
+    /// Back up all collections and aliases.
+    #[arg(long, group = "what")]
+    all: bool,
     /// Destination: a folder, or s3://BUCKET/PREFIX. The environment variables AWS_… set the credentials, region and
     /// endpoint of a bucket.
     ///
-    /// If the destination has an interrupted backup of the same collection, the command continues it.
+    /// If the destination has an interrupted backup of the same collections, the command continues it.
     #[arg(long = "to", value_name = "PLACE")]
     to: PathBuf,
+    /// Put the backup into a new folder PLACE/TIME. When it is finished, delete all but the newest N backups there.
+    ///
+    /// Only backups count that --keep made of the same collection, or with --all, in the same cluster. Unfinished ones are
+    /// deleted when nothing was written to them for a day.
+    #[arg(long, value_name = "N")]
+    keep: Option<NonZeroUsize>,
+}
+
+/// What a finished backup has, for programs and for people.
+struct Summary {
+    json: Value,
+    text: String,
 }
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
-    let BackupArgs { collection, to } = args;
-    let store = Store::open(BackupLocation::parse(&to).map_err(CliError::Usage)?, Purpose::Writing).await?;
-    if manifest::read::<Manifest>(&store, manifest::NAME).await?.is_some() {
-        let text = format!("{} already has a finished backup: choose another destination", store.location);
+    let place = Store::open(BackupLocation::parse(&args.to).map_err(CliError::Usage)?, Purpose::Writing).await?;
+    if manifest::finished(&place).await?.is_some() {
+        let text = format!("{} already has a finished backup: choose another destination", place.location);
         return Err(CliError::Failed(text));
     }
     let omma = context.connect().await?;
-    let begun = omma.begin_backup(&collection, &[]).await?;
-    let entry = begun.collection.unwrap_or_default();
-
-    let bar = progress::bar(begun.group_backups.iter().map(|group| group.image_count).sum(), "backup");
-    let (collection_uid, map_epoch) = (entry.uid, begun.map_epoch);
-    let source =
-        &read::Source { omma: &omma, store: &store, collection: &collection, collection_uid, map_epoch, bar: &bar };
-    let mut tasks = Vec::new();
-    for snapshot in begun.group_backups {
-        let kept = source.kept(snapshot.group_id).await?;
-        if let Some(kept) = &kept {
-            note(format!("group {}: {} are there already", kept.group_id, count(kept.images, "image", "images")));
-            bar.inc(snapshot.image_count);
-        }
-        tasks.push(async move {
-            match kept {
-                Some(kept) => Ok(kept),
-                None => source.group(snapshot).await,
-            }
-        });
-    }
-    let groups: Vec<GroupManifest> = try_join_all(tasks).await?;
-    bar.finish_and_clear();
-
-    let mut digest = SetDigest::default();
-    groups.iter().for_each(|group| digest.join(&group.digest));
-    let space = entry.vector_space.clone().unwrap_or_default();
-    let whole = Manifest {
-        format: FORMAT,
-        collection,
-        vector_space: space.id,
-        dimension: space.dimension,
-        quantization: entry.quantization().as_str_name().to_owned(),
-        without_thumbnails: entry.without_thumbnails,
-        picture_url: entry.picture_url,
-        expiry_attribute: entry.expiry_attribute,
-        images: groups.iter().map(|group| group.images).sum(),
-        digest: digest.to_hex(),
-        groups,
+    let begun = match &args.collection {
+        Some(name) => Some(omma.begin_backup(name, &[]).await?),
+        None => None,
     };
-    manifest::write(&store, manifest::NAME, &whole).await?;
-    let Manifest { images, digest, groups, .. } = &whole;
-    context.output.result(
-        || {
-            let group = |g: &GroupManifest| json!({ "group_id": g.group_id, "applied_index": g.applied_index });
-            json!({ "images": images, "digest": digest, "groups": groups.iter().map(group).collect::<Vec<_>>() })
-        },
-        || format!("{} in {}, digest {digest}.", count(*images, "image", "images"), store.location),
-    )
+    let origin = match &begun {
+        Some(begun) => Origin::collection(begun),
+        // This call refuses a key for only some collections, to which lists would not show the others.
+        None => Origin::cluster(omma.status().await?.cluster_id),
+    };
+    let newest = match args.keep {
+        Some(keep) => Some(series::Newest::begin(&place, &origin, keep).await?),
+        None => None,
+    };
+    let store = newest.as_ref().map_or(&place, |newest| &newest.store);
+    let Summary { mut json, text } = match begun {
+        Some(begun) => summary(store, &take::collection(&omma, store, begun).await?),
+        None => back_up_all(&omma, store, &origin.cluster_id).await?,
+    };
+    json["location"] = store.location.to_string().into();
+    // The backup is reported even if older ones cannot be deleted.
+    let deleted = match &newest {
+        Some(newest) => newest.delete_older(&place).await,
+        None => Ok(()),
+    };
+    let printed = context.output.result(|| json, || text);
+    deleted.and(printed)
+}
+
+fn summary(store: &Store, manifest: &Manifest) -> Summary {
+    let Manifest { collection, images, digest, groups, .. } = manifest;
+    let group = |g: &GroupManifest| json!({ "group_id": g.group_id, "applied_index": g.applied_index });
+    let groups: Vec<_> = groups.iter().map(group).collect();
+    Summary {
+        json: json!({ "collection": collection, "images": images, "digest": digest, "groups": groups }),
+        text: format!(
+            "{} of {collection:?} in {}, digest {digest}.",
+            count(*images, "image", "images"),
+            store.location
+        ),
+    }
+}
+
+async fn back_up_all(omma: &Omma, store: &Store, cluster_id: &str) -> Result<Summary, CliError> {
+    let (whole, taken) = take::all(omma, store, cluster_id).await?;
+    let images = taken.iter().map(|manifest| manifest.images).sum();
+    let collections: Vec<_> = taken.iter().map(|manifest| summary(store, manifest).json).collect();
+    Ok(Summary {
+        json: json!({ "images": images, "collections": collections, "aliases": whole.aliases }),
+        text: format!(
+            "{} with {}, and {} in {}.",
+            count(taken.len() as u64, "collection", "collections"),
+            count(images, "image", "images"),
+            count(whole.aliases.len() as u64, "alias", "aliases"),
+            store.location
+        ),
+    })
 }

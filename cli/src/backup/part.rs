@@ -94,19 +94,25 @@ pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> 
         let text = format!("{name} has {bytes} bytes according to its manifest, more than a part can have");
         return Err(CliError::Failed(text));
     }
-    let damaged = |what: String| {
-        CliError::Failed(format!("{name} is damaged: {what}; restore it from another copy of the backup"))
-    };
-    match store.size(&part.file).await? {
-        Some(size) if size == bytes => {}
-        Some(size) => return Err(damaged(format!("it has {size} bytes of {bytes}"))),
-        None => return Err(damaged("it is missing".into())),
-    }
+    check_size(store, part).await?;
     let all = store.read_first(&part.file, bytes).await?;
     match blake3::hash(&all).to_hex().as_str() == part.blake3 {
         true => Ok(all),
-        false => Err(damaged("its checksum is wrong".into())),
+        false => Err(damaged(store, part, "its checksum is wrong")),
     }
+}
+
+/// Checks that a part exists and has the size in its manifest.
+pub(crate) async fn check_size(store: &Store, part: &Part) -> Result<(), CliError> {
+    match store.size(&part.file).await? {
+        Some(size) if size == part.bytes => Ok(()),
+        Some(size) => Err(damaged(store, part, &format!("it has {size} bytes of {}", part.bytes))),
+        None => Err(damaged(store, part, "it is missing")),
+    }
+}
+
+fn damaged(store: &Store, part: &Part, how: &str) -> CliError {
+    CliError::Failed(format!("{} is damaged: {how}", store.location.of(&part.file)))
 }
 
 /// Decodes the images of a loaded part. `name` is for error messages.

@@ -2,10 +2,11 @@
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
-use omma_client::proto::GroupBackup;
+use omma_client::proto::{Collection, GroupBackup};
 use omma_common::error::Reason;
 use prost::Message;
 
+use super::layout;
 use super::manifest::{self, FORMAT, GroupManifest};
 use super::part::{self, PartWriter, SetDigest};
 use super::store::Store;
@@ -20,20 +21,21 @@ const PART_BYTES: u64 = 64 << 20;
 pub(super) struct Source<'a> {
     pub(super) omma: &'a Omma,
     pub(super) store: &'a Store,
-    pub(super) collection: &'a str,
-    pub(super) collection_uid: u64,
+    pub(super) cluster_id: &'a str,
+    pub(super) collection: &'a Collection,
     pub(super) map_epoch: u64,
     pub(super) bar: &'a ProgressBar,
 }
 
 impl Source<'_> {
-    /// Returns the manifest of a group that an earlier run finished, if all its parts are intact and the slots are
-    /// still assigned to the same groups.
+    /// Returns the manifest of a group that an earlier run finished, if it is of the same collection, all its parts are
+    /// intact, and the slots are still assigned to the same groups.
     pub(super) async fn kept(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
-        let expected = (FORMAT, self.collection_uid, self.map_epoch, group);
-        let fits = |g: &GroupManifest| (g.format, g.collection_uid, g.map_epoch, g.group_id) == expected;
+        let fits = |g: &GroupManifest| {
+            g.is_of(self.cluster_id, self.collection.uid) && (g.map_epoch, g.group_id) == (self.map_epoch, group)
+        };
         let checking = async {
-            let found = manifest::read::<GroupManifest>(self.store, &manifest::group_name(group)).await?;
+            let found = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
             let Some(found) = found.filter(fits) else { return Ok(None) };
             for part in &found.parts {
                 part::load(self.store, part).await?;
@@ -62,10 +64,7 @@ impl Source<'_> {
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::BackupExpired) => {
                     note(format!("group {} is read again: {error}", snapshot.group_id));
                     self.bar.set_position(before);
-                    let begun = self.omma.begin_backup(self.collection, &[snapshot.group_id]).await?;
-                    let next = begun.group_backups.into_iter().next().filter(|_| begun.map_epoch == self.map_epoch);
-                    let changed = || CliError::Failed("the cluster map has changed: run the backup again".into());
-                    snapshot = next.ok_or_else(changed)?;
+                    snapshot = self.new_snapshot(snapshot.group_id).await?;
                 }
                 read => return read,
             }
@@ -76,17 +75,24 @@ impl Source<'_> {
         )))
     }
 
+    async fn new_snapshot(&self, group: u32) -> Result<GroupBackup, CliError> {
+        let begun = self.omma.begin_backup(&self.collection.name, &[group]).await?;
+        super::take::check_same(&begun, self.cluster_id, self.collection)?;
+        let snapshot = begun.group_backups.into_iter().next().filter(|_| begun.map_epoch == self.map_epoch);
+        snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
+    }
+
     /// `writer`: the part that is being written.
     async fn read(&self, snapshot: &GroupBackup, writer: &mut Option<PartWriter>) -> Result<GroupManifest, CliError> {
         let GroupBackup { group_id, applied_index, image_count, .. } = *snapshot;
         let (mut images, mut digest, mut parts, mut page_token) = (0, SetDigest::default(), Vec::new(), String::new());
         loop {
-            let page = self.omma.read_backup(self.collection, &snapshot.backup_token, &page_token).await?;
+            let page = self.omma.read_backup(&self.collection.name, &snapshot.backup_token, &page_token).await?;
             for image in &page.images {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
                 images += 1;
-                let name = format!("group-{group_id}-{:05}.part", parts.len());
+                let name = layout::part(group_id, parts.len());
                 let part = match writer {
                     Some(part) => part,
                     None => writer.insert(PartWriter::create(self.store, name).await?),
@@ -110,7 +116,8 @@ impl Source<'_> {
         }
         let group = GroupManifest {
             format: FORMAT,
-            collection_uid: self.collection_uid,
+            cluster_id: self.cluster_id.to_owned(),
+            collection_uid: self.collection.uid,
             map_epoch: self.map_epoch,
             group_id,
             applied_index,
@@ -118,7 +125,7 @@ impl Source<'_> {
             digest: digest.to_hex(),
             parts,
         };
-        manifest::write(self.store, &manifest::group_name(group_id), &group).await?;
+        manifest::write(self.store, &layout::group_manifest(group_id), &group).await?;
         Ok(group)
     }
 }

@@ -1,171 +1,204 @@
 //! Restores a backup into a cluster, with any number of nodes and groups.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use futures::{TryStreamExt, stream};
-use omma_client::proto::{BackupImage, Quantization, VectorSpace};
-use omma_client::{CollectionOptions, Omma};
+use omma_client::Omma;
+use omma_client::proto::Collection;
 use omma_common::error::Reason;
-use prost::Message;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::layout::{self, MANIFEST};
 use super::location::BackupLocation;
-use super::manifest::{self, FORMAT, Manifest};
-use super::part::{self, SetDigest};
+use super::manifest::{self, ClusterManifest, Finished, Manifest};
 use super::store::{Purpose, Store};
+use super::take::open_member;
+use super::{Summary, send, series};
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::progress;
-use crate::text::count;
-
-/// Limits of one request.
-const CALL_IMAGES: usize = 256;
-const CALL_BYTES: usize = 4 << 20;
-/// Requests that run at once.
-const CONCURRENT_REQUESTS: usize = 4;
+use crate::text::{count, thousands};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
     /// Source: the folder of the backup, or s3://BUCKET/PREFIX. The environment variables AWS_… set the credentials,
     /// region and endpoint of a bucket.
+    ///
+    /// From a backup that was made with --all, all collections and aliases are restored. PLACE/collections/NAME is the
+    /// backup of one of them.
     #[arg(long = "from", value_name = "PLACE")]
     from: PathBuf,
-    /// Name of the restored collection; that of the backup if left out. If the collection exists, it must be empty.
+    /// Name of the restored collection; that of the backup if left out. If the collection exists, it must be empty and
+    /// have the backup's settings.
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
-    /// Continue an interrupted restore of the same backup. This undoes changes and deletions that were made in the
-    /// collection since.
+    /// Continue an interrupted restore of the same backup. This undoes changes and deletions that were made in its
+    /// collections since.
     #[arg(long)]
     resume: bool,
 }
 
 pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliError> {
     let store = Store::open(BackupLocation::parse(&args.from).map_err(CliError::Usage)?, Purpose::Reading).await?;
-    let path = store.location.of(manifest::NAME);
-    let manifest: Manifest = manifest::read(&store, manifest::NAME)
-        .await?
-        .ok_or_else(|| CliError::Failed(format!("there is no {path}: the backup was not finished; run it again")))?;
-    if manifest.format != FORMAT {
-        let text = format!("{path} has format {}; this version reads {FORMAT}", manifest.format);
-        return Err(CliError::Failed(text));
-    }
-    let omma = context.connect().await?;
-    let name = args.name.unwrap_or_else(|| manifest.collection.clone());
-    prepare(&omma, &name, &manifest, args.resume).await?;
-    let bar = progress::bar(manifest.images, "restore");
-    let mut digest = SetDigest::default();
-    for part in manifest.groups.iter().flat_map(|group| &group.parts) {
-        // The whole part is checked before any of its images is stored.
-        let loaded = part::load(&store, part).await?;
-        let images = part::images(store.location.of(&part.file), part, loaded)?;
-        restore_images(&omma, &name, images, &mut digest, &bar).await?;
-    }
-    bar.finish_and_clear();
-    if digest.to_hex() != manifest.digest {
-        return Err(CliError::Failed(format!("the images of the backup do not match the digest in {path}")));
-    }
-    let now = omma.get_collection(&name).await?.image_count;
-    if now != manifest.images {
-        let text = format!(
-            "{name:?} has {now} images, but {} were restored: others write to it, or it was not created from this backup",
-            manifest.images
-        );
-        return Err(CliError::Failed(text));
-    }
-    context.output.result(
-        || json!({ "collection": name, "images": manifest.images, "digest": manifest.digest }),
-        || format!("{} restored into {name:?}.", count(manifest.images, "image", "images")),
-    )
+    let Some(finished) = manifest::finished(&store).await? else { return Err(no_backup(&store).await) };
+    let Summary { json, text } = match (finished, args.name) {
+        (Finished::Collection(manifest), name) => {
+            let name = name.as_ref().unwrap_or(&manifest.collection);
+            collection(&context.connect().await?, &store, &manifest, name, args.resume).await?
+        }
+        (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.resume).await?,
+        (Finished::Cluster(_), Some(_)) => {
+            let (place, one) = (&store.location, store.location.of(&format!("{}NAME", layout::COLLECTIONS)));
+            let text = format!("{place} is a backup of all collections, and --as names one: use --from {one}");
+            return Err(CliError::Usage(text));
+        }
+    };
+    context.output.result(|| json, || text)
 }
 
-/// Creates the collection, or checks that an existing one may be used.
-async fn prepare(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
-    let space = VectorSpace { id: manifest.vector_space.clone(), dimension: manifest.dimension };
-    let quantization = match manifest.quantization.as_str() {
-        // Its names in older backups.
-        "QUANTIZATION_F16" | "QUANTIZATION_F32" => Quantization::I16,
-        name => Quantization::from_str_name(name).unwrap_or_default(),
-    };
-    let (without_thumbnails, picture_url) = (manifest.without_thumbnails, manifest.picture_url.clone());
-    let (vector_space, expiry_attribute) = (Some(space.clone()), manifest.expiry_attribute.clone());
-    let options = CollectionOptions { vector_space, quantization, without_thumbnails, picture_url, expiry_attribute };
-    match omma.create_collection_with(name, options).await {
-        Ok(_) => Ok(()),
-        Err(error) if error.reason() == Some(Reason::CollectionExists) => {
-            let there = omma.get_collection(name).await?;
-            let same_space = there.vector_space == Some(space);
-            may_fill(name, same_space, there.image_count, manifest.images, resume).map_err(CliError::Failed)
+/// The error for a place without a manifest.
+async fn no_backup(store: &Store) -> CliError {
+    CliError::Failed(match series::newest_finished(store).await {
+        Ok(Some(newest)) => {
+            format!("{} has a series of backups: choose one, such as the newest with --from {newest}", store.location)
         }
+        _ => format!("there is no {}: the backup was not finished; run it again", store.location.of(MANIFEST)),
+    })
+}
+
+/// Restores the backup of one collection under `name`.
+async fn collection(
+    omma: &Omma,
+    store: &Store,
+    manifest: &Manifest,
+    name: &str,
+    resume: bool,
+) -> Result<Summary, CliError> {
+    let into = match existing(omma, name, manifest, resume).await? {
+        Some(collection) => collection,
+        None => omma.create_collection_with(name, manifest.settings.options()).await?,
+    };
+    let expired = send::images(omma, store, manifest, &into).await?;
+    let restored = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
+    Ok(Summary {
+        json: json!({ "collection": name, "images": manifest.images, "expired": expired, "digest": manifest.digest }),
+        text: match expired {
+            0 => format!("{restored}."),
+            1 => format!("{restored}; 1 of them has expired."),
+            _ => format!("{restored}; {} of them have expired.", thousands(expired)),
+        },
+    })
+}
+
+/// Restores all collections and then their aliases. Changes nothing if any name is in use.
+async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, resume: bool) -> Result<Summary, CliError> {
+    for (name, digest) in &whole.collections {
+        let (_, manifest) = member(store, name, digest).await?;
+        existing(omma, name, &manifest, resume).await?;
+    }
+    check_aliases(omma, &whole.aliases).await?;
+    let (mut collections, mut lines): (Vec<Value>, Vec<String>) = Default::default();
+    for (name, digest) in &whole.collections {
+        let (store, manifest) = member(store, name, digest).await?;
+        let Summary { json, text } = collection(omma, &store, &manifest, name, resume).await?;
+        collections.push(json);
+        lines.push(text);
+    }
+    // Hours may have passed since the first check.
+    check_aliases(omma, &whole.aliases).await?;
+    for (alias, collection) in &whole.aliases {
+        omma.set_alias(alias, collection).await?;
+    }
+    lines.push(format!(
+        "{} and {} restored.",
+        count(collections.len() as u64, "collection", "collections"),
+        count(whole.aliases.len() as u64, "alias", "aliases")
+    ));
+    Ok(Summary { json: json!({ "collections": collections, "aliases": whole.aliases }), text: lines.join("\n") })
+}
+
+/// Opens the backup of one collection in a backup of all.
+async fn member(all: &Store, name: &str, digest: &str) -> Result<(Store, Manifest), CliError> {
+    let store = open_member(all, name, Purpose::Reading).await?;
+    match manifest::finished(&store).await? {
+        Some(Finished::Collection(found)) if found.collection == name && found.digest == digest => Ok((store, found)),
+        _ => Err(CliError::Failed(format!("{} is missing, or of another backup", store.location.of(MANIFEST)))),
+    }
+}
+
+/// Checks that no alias would be taken away from another collection, and that no collection has its name.
+async fn check_aliases(omma: &Omma, wanted: &BTreeMap<String, String>) -> Result<(), CliError> {
+    let aliases = omma.list_aliases().await?.into_iter().map(|alias| (alias.name, alias.collection));
+    let collections = omma.list_collections().await?.into_iter().map(|found| (found.name.clone(), found.name));
+    for (name, now) in aliases.chain(collections) {
+        if let Some(collection) = wanted.get(&name).filter(|collection| **collection != now) {
+            return Err(CliError::Failed(format!(
+                "{name:?} is an alias of {collection:?} in the backup, but names the collection {now:?} here: free \
+                 that name, or restore the collections one by one"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The collection of this name, if there is one. Fails if the backup may not be restored into it.
+async fn existing(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<Option<Collection>, CliError> {
+    match omma.get_collection(name).await {
+        Ok(there) => may_fill(name, &there, manifest, resume).map(|()| Some(there)).map_err(|problem| {
+            CliError::Failed(format!("{problem}. With --as, the backup of one collection can get another name"))
+        }),
+        Err(error) if error.reason() == Some(Reason::CollectionNotFound) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Checks that an existing collection may take a backup of `images` images without losing other data. Nothing shows
+/// Checks that the collection which `name` leads to can take a backup without a loss of images or settings. Nothing shows
 /// whether an interrupted restore created the collection, so the caller has to say it (`resume`).
-fn may_fill(name: &str, same_space: bool, there: u64, images: u64, resume: bool) -> Result<(), String> {
-    if !same_space || (resume && there > images) {
-        return Err(format!("{name:?} is another collection: choose another name with --as"));
-    }
-    if there > 0 && !resume {
+fn may_fill(name: &str, there: &Collection, manifest: &Manifest, resume: bool) -> Result<(), String> {
+    if there.name != name {
         return Err(format!(
-            "the collection {name:?} exists and has {}: choose another name with --as. If an interrupted restore of this \
-             backup created it, continue with --resume, which undoes all changes since",
-            count(there, "image", "images")
+            "{name:?} is an alias of the collection {:?}, and a restore does not follow it",
+            there.name
+        ));
+    }
+    let differences = manifest.settings.differences(there);
+    if !differences.is_empty() {
+        return Err(format!("the collection {name:?} exists with other settings: {}", differences.join(", ")));
+    }
+    let images = count(there.image_count, "image", "images");
+    if there.image_count > manifest.images {
+        return Err(format!("the collection {name:?} exists and has {images}, which is more than the backup has"));
+    }
+    if there.image_count > 0 && !resume {
+        return Err(format!(
+            "the collection {name:?} exists and has {images}. If an interrupted restore of this backup created it, \
+             continue with --resume, which undoes all changes since"
         ));
     }
     Ok(())
 }
 
-async fn restore_images(
-    omma: &Omma,
-    name: &str,
-    images: impl Iterator<Item = Result<BackupImage, CliError>>,
-    digest: &mut SetDigest,
-    bar: &indicatif::ProgressBar,
-) -> Result<(), CliError> {
-    let mut images = images.fuse();
-    let calls = std::iter::from_fn(|| {
-        let (mut call, mut bytes) = (Vec::<BackupImage>::new(), 0);
-        while call.len() < CALL_IMAGES && bytes < CALL_BYTES {
-            match images.next() {
-                Some(Ok(image)) => {
-                    let encoded = image.encode_to_vec();
-                    digest.add(&encoded);
-                    bytes += encoded.len();
-                    call.push(image);
-                }
-                Some(Err(error)) => return Some(Err(error)),
-                None => break,
-            }
-        }
-        (!call.is_empty()).then_some(Ok(call))
-    });
-    stream::iter(calls)
-        .map_ok(|call| async move {
-            let stored = omma.restore_images(name, call).await?;
-            bar.inc(u64::from(stored));
-            Ok(())
-        })
-        .try_buffer_unordered(CONCURRENT_REQUESTS)
-        .try_collect()
-        .await
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::settings::Settings;
     use super::*;
 
     #[test]
     fn restore_needs_an_empty_collection_or_resume() {
-        let may = |same_space, there, resume| may_fill("photos", same_space, there, 1_000, resume);
-        assert!(may(true, 0, false).is_ok() && may(true, 0, true).is_ok());
-        assert!(may(true, 900, true).is_ok() && may(true, 1_000, true).is_ok());
-        for there in [1, 900, 1_000, 1_001] {
-            let refused = may(true, there, false).unwrap_err();
-            assert!(refused.contains("--as") && refused.contains("--resume"), "{refused}");
+        let empty = Collection { name: "photos".into(), ..Collection::default() };
+        let (collection, settings, digest) = (empty.name.clone(), Settings::of(&empty), String::new());
+        let manifest = Manifest { format: 1, collection, settings, images: 1_000, digest, groups: Vec::new() };
+        let may =
+            |image_count, resume| may_fill("photos", &Collection { image_count, ..empty.clone() }, &manifest, resume);
+        assert!(may(0, false).is_ok() && may(0, true).is_ok() && may(900, true).is_ok() && may(1_000, true).is_ok());
+        for there in [1, 900, 1_000] {
+            assert!(may(there, false).unwrap_err().contains("--resume"), "{there}");
         }
-        assert!(may(true, 1_001, true).unwrap_err().contains("another collection"));
-        assert!(may(false, 0, true).is_err() && may(false, 0, false).is_err());
+        assert!(may(1_001, true).unwrap_err().contains("more than the backup"));
+        for resume in [false, true] {
+            assert!(may_fill("live", &empty, &manifest, resume).unwrap_err().contains("is an alias"));
+            let other = Collection { without_thumbnails: true, ..empty.clone() };
+            assert!(may_fill("photos", &other, &manifest, resume).unwrap_err().contains("without_thumbnails"));
+        }
     }
 }

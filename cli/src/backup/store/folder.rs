@@ -9,6 +9,7 @@ use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 
 use super::Purpose;
+use crate::backup::layout;
 use crate::exit::innermost;
 
 /// Opens a folder. Files are written under a temporary name, synced and renamed; then the folder is synced.
@@ -38,16 +39,12 @@ fn make(folder: &Path) -> Result<()> {
     File::open(above)?.sync_all()
 }
 
-/// Deletes the temporary files of interrupted writes. Their names end in `#` and a number.
+/// Deletes the temporary files of interrupted writes.
 fn clear_away(folder: &Path) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         let name = entry.file_name();
-        let staged = name.to_str().and_then(|name| name.rsplit_once('#')).is_some_and(|(name, number)| {
-            let ours = name.starts_with("group-") || name == crate::backup::manifest::NAME;
-            ours && !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit())
-        });
-        if staged {
+        if name.to_str().is_some_and(layout::is_temporary) {
             std::fs::remove_file(entry.path())?;
         }
     }

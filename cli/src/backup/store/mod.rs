@@ -1,6 +1,7 @@
 //! Storage of backups, and of pictures in buckets: folders and buckets behind one interface. The only folder that names
 //! `object_store`.
 
+mod cleanup;
 mod folder;
 mod http;
 mod s3;
@@ -14,8 +15,8 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, WriteMultipart};
 
+use super::layout::MANIFEST;
 use super::location::BackupLocation;
-use super::manifest;
 pub(crate) use store_error::StoreError;
 use store_error::{BucketNames, Kind, explain};
 
@@ -83,10 +84,10 @@ impl Store {
         let what = match purpose {
             // Pictures have no manifest.
             Purpose::Pictures => format!("read {}", self.location),
-            Purpose::Writing | Purpose::Reading => self.reading(manifest::NAME),
+            Purpose::Writing | Purpose::Reading => self.reading(MANIFEST),
         };
         // Not `size`: the response to a HEAD request has no text that explains an error.
-        let Err(error) = self.objects.get_range(&path(manifest::NAME), 0..1).await else { return Ok(()) };
+        let Err(error) = self.objects.get_range(&path(MANIFEST), 0..1).await else { return Ok(()) };
         let explained = self.explain(&what, &error);
         match (explained.kind, &error) {
             (Kind::NoBucket, _) => return Err(explained),

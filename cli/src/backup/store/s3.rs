@@ -39,7 +39,8 @@ pub(super) fn open(
     prefix: &str,
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<OpenBucket, StoreError> {
-    let mut builder = AmazonS3Builder::new();
+    // Not all servers can delete many objects with one request.
+    let mut builder = AmazonS3Builder::new().with_disable_bulk_delete(true);
     let mut authorities = None;
     for (name, value) in environment {
         // An empty variable counts as unset, as in other tools.

@@ -115,7 +115,7 @@ pub(super) fn explain(what: &str, names: Option<&BucketNames>, error: &Error) ->
         (_, Some(407)) => refused(format!("cannot {what}{route}: the proxy wants another user name or password")),
         ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => refused(format!(
             "cannot {what}{route}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
-             backup, s3:PutObject and s3:AbortMultipartUpload"
+             backup, s3:PutObject and s3:AbortMultipartUpload, and with --keep s3:DeleteObject"
         )),
         (code, Some(status @ (429 | 500..))) => {
             let code = if code.is_empty() { status.to_string() } else { code.to_owned() };

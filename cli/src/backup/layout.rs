@@ -1,0 +1,100 @@
+//! Names of the files and folders of backups. They are the same on a disk and in a bucket.
+//!
+//! ```text
+//! of one collection     of all collections         a series, for --keep
+//! group-1-00000.part    collections/NAME/…         TIME/origin.json
+//! group-1.json          manifest.json              TIME/…
+//! manifest.json
+//! ```
+
+use std::time::SystemTime;
+
+use omma_common::ids::check_collection_name;
+
+/// The manifest of a whole backup. It is written last and deleted first.
+pub(super) const MANIFEST: &str = "manifest.json";
+/// Says what a backup of a series is a copy of. It is written first and deleted last.
+pub(super) const ORIGIN: &str = "origin.json";
+/// Has a folder for each collection in a backup of all.
+pub(super) const COLLECTIONS: &str = "collections/";
+
+pub(super) fn group_manifest(group: u32) -> String {
+    format!("group-{group}.json")
+}
+
+pub(super) fn part(group: u32, number: usize) -> String {
+    format!("group-{group}-{number:05}.part")
+}
+
+/// The folder of one collection in a backup of all; `None` if no collection can have this name.
+pub(super) fn collection_folder(name: &str) -> Option<String> {
+    check_collection_name(name).ok().map(|()| format!("{COLLECTIONS}{name}"))
+}
+
+/// The folder of a backup in a series, such as `2026-11-25T030000.123456Z`. Later times have greater names. Microseconds
+/// keep two commands apart that a scheduler starts together. Some file systems refuse colons.
+pub(super) fn time_folder(time: SystemTime) -> String {
+    humantime::format_rfc3339_micros(time).to_string().replace(':', "")
+}
+
+/// Whether [`time_folder`] makes such names.
+pub(super) fn is_time_folder(name: &str) -> bool {
+    name.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00T000000.000000Z"
+}
+
+/// Whether a backup writes a file with this path, which is relative to the backup's folder.
+pub(super) fn is_written(path: &str) -> bool {
+    let file = match path.strip_prefix(COLLECTIONS).and_then(|rest| rest.split_once('/')) {
+        Some((collection, file)) if check_collection_name(collection).is_ok() => file,
+        _ => path,
+    };
+    is_file(file) || is_temporary(file)
+}
+
+/// Whether this is the name of a file on a disk while it is being written: its final name, `#` and a number.
+pub(super) fn is_temporary(name: &str) -> bool {
+    name.rsplit_once('#').is_some_and(|(name, number)| is_file(name) && is_number(number))
+}
+
+fn is_file(name: &str) -> bool {
+    match name.strip_prefix("group-").and_then(|rest| rest.split_once('.')) {
+        Some((group, "json")) => is_number(group),
+        Some((numbers, "part")) => numbers.split_once('-').is_some_and(|(a, b)| is_number(a) && is_number(b)),
+        _ => [MANIFEST, ORIGIN].contains(&name),
+    }
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+
+    #[test]
+    fn files_of_backups_are_told_from_all_others() {
+        let folder = collection_folder("photos-1").unwrap();
+        for file in [MANIFEST.to_owned(), ORIGIN.to_owned(), group_manifest(12), part(3, 123_456)] {
+            for path in [file.clone(), format!("{file}#1"), format!("{folder}/{file}"), format!("{folder}/{file}#2")] {
+                assert!(is_written(&path), "{path}");
+            }
+            for path in [format!("{file}.old"), format!("{file}#"), format!("a/{file}"), format!("{folder}/a/{file}")] {
+                assert!(!is_written(&path), "{path}");
+            }
+        }
+        for path in ["", "group-photo.json", "group-1.jpg", "group-1.part", "group-1-.part", "group-of-friends#1"] {
+            assert!(!is_written(path), "{path}");
+        }
+        assert_eq!(["..", "a/b", ""].map(collection_folder), [None, None, None]);
+    }
+
+    #[test]
+    fn folders_of_a_series_are_named_after_their_time() {
+        let name = time_folder(UNIX_EPOCH + Duration::from_millis(1_795_575_600_007));
+        assert_eq!(name, "2026-11-25T030000.007000Z");
+        assert!(is_time_folder(&name) && !is_time_folder(&format!("{name}-mine")) && !is_time_folder("2026-11-25"));
+    }
+}
