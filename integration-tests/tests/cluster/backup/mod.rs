@@ -1,11 +1,17 @@
 //! Runs `omma backup` and `omma restore` with a folder and with an object store: during writes, into another cluster, with
 //! damaged files, and after interruptions.
 
+mod arbitrary;
+mod identity;
+mod keep;
+mod restorable;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use omma_client::Omma;
 use omma_integration_tests::client::{by_vector, ids, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{binary, target_folder};
@@ -30,6 +36,10 @@ struct Backups {
 }
 
 impl Backups {
+    fn in_folder(folder: &Path) -> Self {
+        Self { folder: folder.to_owned(), store: None }
+    }
+
     fn folder(&self, name: &str) -> PathBuf {
         self.store.as_ref().map_or_else(|| self.folder.join(name), |store| store.folder(name))
     }
@@ -64,6 +74,29 @@ impl Backups {
         ensure!(output.status.success(), "{arguments:?}: {said}");
         serde_json::from_slice(&output.stdout).with_context(|| format!("{arguments:?} printed no JSON; {said}"))
     }
+
+    /// Runs a command that must fail, and say `expected`.
+    async fn fail(&self, cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<()> {
+        failed(&self.run(cluster, arguments).await?, expected).with_context(|| format!("{arguments:?}"))
+    }
+}
+
+fn failed(output: &Output, expected: &str) -> Result<()> {
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(!output.status.success() && said.contains(expected), "{}, and not {expected:?}: {said}", output.status);
+    Ok(())
+}
+
+async fn connect(cluster: &Cluster) -> Result<Omma> {
+    Ok(Omma::connect(format!("http://{}", cluster.address()?)).await?)
+}
+
+/// Creates a collection with images of these ids.
+async fn create(cluster: &Cluster, name: &str, ids: &[&str]) -> Result<()> {
+    let client = cluster.client()?;
+    client.create(name, Some(2)).await?;
+    client.store(name, ids.iter().map(|id| vector_image(id, vec![1.0, 0.0])).collect(), PATIENCE).await?;
+    Ok(())
 }
 
 async fn output(mut command: Command) -> Result<Output> {
@@ -91,8 +124,7 @@ fn flip(file: &Path) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_in_a_folder_is_restored_into_another_cluster() -> Result<()> {
     let folder = target_folder()?.join("cluster-data").join(format!("backup-{}", std::process::id()));
-    let backups = Backups { folder: folder.clone(), store: None };
-    round_trip(&backups, "folder").await?;
+    round_trip(&Backups::in_folder(&folder), "folder").await?;
     Ok(std::fs::remove_dir_all(folder)?)
 }
 

@@ -1,0 +1,106 @@
+//! Random collections and images, many of them at the limits.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use anyhow::Result;
+use omma_client::CollectionOptions;
+use omma_client::attributes::{boolean, float, integer, string, strings, timestamp};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DIMENSION, MAX_ID_BYTES, MAX_LIST_STRINGS};
+use omma_integration_tests::client::{picture_image, vector_image};
+use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::vectors::unit_vector;
+use omma_proto::v1::{AttributeValue, Collection, NewImage, Quantization, VectorSpace};
+use prost::Message;
+use prost_types::Timestamp;
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+type Attributes = BTreeMap<String, AttributeValue>;
+
+/// Makes attributes, given the name of the collection's expiry attribute.
+type Shape = fn(&mut StdRng, &str) -> Attributes;
+
+const SHAPES: [Shape; 9] = [
+    |_, _| Attributes::new(),
+    |rng, _| some(rng, 5),
+    |rng, _| some(rng, MAX_ATTRIBUTES),
+    |rng, _| largest(some(rng, MAX_ATTRIBUTES - 2)),
+    |rng, _| largest([("tags".to_owned(), strings((0..MAX_LIST_STRINGS).map(|_| text(rng, 9))))].into()),
+    // A client may use the name of the attribute that Omma adds.
+    |rng, _| largest([("omma.colours".to_owned(), value(rng))].into()),
+    |_, until| [(until.to_owned(), timestamp(SystemTime::now().into()))].into(),
+    |_, until| [(until.to_owned(), timestamp((SystemTime::now() + Duration::from_secs(86_400)).into()))].into(),
+    |_, until| [(until.to_owned(), string("2001-01-01T00:00:00Z"))].into(),
+];
+
+fn one_of<T: Clone, const N: usize>(rng: &mut StdRng, choices: [T; N]) -> T {
+    choices[rng.random_range(0..N)].clone()
+}
+
+/// A text of exactly `bytes` bytes.
+fn text(rng: &mut StdRng, bytes: usize) -> String {
+    let mut text = String::new();
+    while text.len() + 4 <= bytes {
+        text.push(one_of(rng, ['a', 'Z', ' ', '"', '\\', '/', '%', 'ß', '写', '👁']));
+    }
+    format!("{text}{}", "x".repeat(bytes - text.len()))
+}
+
+fn value(rng: &mut StdRng) -> AttributeValue {
+    let times = [(-62_135_596_800, 0), (0, 0), (253_402_300_799, 999_999_999)];
+    let choices = [
+        string(""),
+        string(text(rng, 40)),
+        integer(one_of(rng, [i64::MIN, 0, i64::MAX])),
+        float(one_of(rng, [f64::MIN, -0.0, 5e-324, 0.1, f64::MAX])),
+        boolean(rng.random()),
+        timestamp(one_of(rng, times.map(|(seconds, nanos)| Timestamp { seconds, nanos }))),
+        strings((0..rng.random_range(0..4)).map(|_| text(rng, 5))),
+    ];
+    one_of(rng, choices)
+}
+
+fn some(rng: &mut StdRng, count: usize) -> Attributes {
+    (0..count).map(|n| (format!("{n}{}", text(rng, 12)), value(rng))).collect()
+}
+
+/// Adds a text with which the attributes have the most bytes allowed.
+fn largest(mut attributes: Attributes) -> Attributes {
+    // The name of the text, its tag and its length.
+    const OVERHEAD: usize = 4 + 1 + 3;
+    let bytes: usize = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
+    attributes.insert("text".to_owned(), string("x".repeat(MAX_ATTRIBUTE_BYTES - bytes - OVERHEAD)));
+    attributes
+}
+
+/// The settings of collection number `n`. The first has all settings, and the second is for pictures.
+pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
+    let [without_thumbnails, links, expires, quantized] = [(); 4].map(|()| n == 0 || rng.random());
+    let space = VectorSpace { id: format!("space-{n}"), dimension: one_of(rng, [1, 3, 64, MAX_DIMENSION]) };
+    let quantization = one_of(rng, [Quantization::I8, Quantization::I16]);
+    let picture_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
+    CollectionOptions {
+        vector_space: (n > 1).then_some(space),
+        quantization: if quantized { quantization } else { Quantization::Unspecified },
+        without_thumbnails: without_thumbnails && n != 1,
+        picture_url: if links { picture_url } else { String::new() },
+        expiry_attribute: if expires { text(rng, 20) } else { String::new() },
+    }
+}
+
+/// One image for each shape of attributes: pictures, or embeddings.
+pub(super) fn images(rng: &mut StdRng, collection: &Collection, pictures: bool) -> Result<Vec<NewImage>> {
+    let dimension = collection.vector_space.as_ref().map_or(0, |space| space.dimension as usize);
+    let until = if collection.expiry_attribute.is_empty() { "until" } else { &collection.expiry_attribute };
+    let image = |(n, shape): (usize, &Shape)| {
+        let bytes = one_of(rng, [0, 20, MAX_ID_BYTES - 1]);
+        let id = format!("{n}{}", text(rng, bytes));
+        let image = match pictures {
+            true => picture_image(&id, png(&draw(rng.random(), 64, 48))?),
+            false => vector_image(&id, unit_vector(rng, dimension)),
+        };
+        Ok(NewImage { attributes: shape(rng, until), ..image })
+    };
+    SHAPES.iter().enumerate().map(image).collect()
+}

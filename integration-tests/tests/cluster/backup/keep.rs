@@ -1,0 +1,52 @@
+//! `omma backup --keep`, in a folder and in an object store.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::object_store::ObjectStore;
+
+use super::{Backups, connect, create};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
+    series(&Backups::in_folder(tempfile::tempdir()?.path()), "keep_folder").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: needs the object store"]
+async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let store = Some(ObjectStore::start(folder.path(), false).await?);
+    series(&Backups { folder: folder.path().to_owned(), store }, "keep_objects").await
+}
+
+async fn series(backups: &Backups, name: &str) -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single(name)).await?;
+    let (omma, place) = (connect(&cluster).await?, backups.place("series")?);
+    let back_up = async |what: &str, keep: &str| -> Result<String> {
+        let taken = backups.succeed(&cluster, &["backup", what, "--to", &place, "--keep", keep]).await?;
+        Ok(taken["location"].as_str().and_then(|path| path.rsplit('/').next()).context("no location")?.to_owned())
+    };
+    let file = |backup: &str, name: &str| -> PathBuf { backups.folder("series").join(backup).join(name) };
+    let exists = |backup: &String| ["origin.json", "manifest.json"].iter().any(|name| file(backup, name).exists());
+
+    create(&cluster, "a", &["1"]).await?;
+    let of_deleted = back_up("a", "1").await?;
+    omma.delete_collection("a").await?;
+    backups.fail(&cluster, &["backup", "a", "--to", &place, "--keep", "1"], "\"a\"").await?;
+    create(&cluster, "a", &["2"]).await?;
+    let of_one = [back_up("a", "1").await?, back_up("a", "1").await?];
+    let of_all = [back_up("--all", "2").await?, back_up("--all", "2").await?, back_up("--all", "2").await?];
+    ensure!(exists(&of_deleted) && of_one.each_ref().map(exists) == [false, true]);
+    ensure!(of_all.each_ref().map(exists) == [false, true, true]);
+    ensure!(!file(&of_all[0], "collections/a/group-1-00000.part").exists());
+
+    std::fs::remove_file(file(&of_all[2], "manifest.json"))?;
+    backups.fail(&cluster, &["restore", "--from", &place], &format!("--from {place}/{}", of_all[1])).await?;
+    backups.succeed(&cluster, &["backup", "--all", "--to", &format!("{place}/{}", of_all[2])]).await?;
+    omma.delete_collection("a").await?;
+    backups.succeed(&cluster, &["restore", "--from", &format!("{place}/{}", of_all[2])]).await?;
+    ensure!(cluster.client()?.get("a", "2").await?.is_some());
+    Ok(())
+}
