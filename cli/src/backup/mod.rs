@@ -73,6 +73,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         // This call refuses a key for only some collections, to which lists would not show the others.
         None => Origin::cluster(omma.status().await?.cluster_id),
     };
+    series::check_origin(&place, &origin).await?;
     let newest = match args.keep {
         Some(keep) => Some(series::Newest::begin(&place, &origin, keep).await?),
         None => None,

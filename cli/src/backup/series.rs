@@ -143,6 +143,15 @@ async fn folders(place: &Store) -> Result<Vec<String>, CliError> {
     Ok(folders)
 }
 
+/// Checks that `place` is not an unfinished backup of another series, which would later delete what is written there.
+pub(super) async fn check_origin(place: &Store, origin: &Origin) -> Result<(), CliError> {
+    if manifest::read::<Record>(place, ORIGIN).await?.is_none_or(|record| record.origin == *origin) {
+        return Ok(());
+    }
+    let text = format!("{} is in a series of backups of other collections: choose another destination", place.location);
+    Err(CliError::Failed(text))
+}
+
 /// The full name of the newest finished backup in `place`, if that has a series.
 pub(super) async fn newest_finished(place: &Store) -> Result<Option<String>, CliError> {
     for folder in folders(place).await? {

@@ -44,9 +44,11 @@ async fn series(backups: &Backups, name: &str) -> Result<()> {
 
     std::fs::remove_file(file(&of_all[2], "manifest.json"))?;
     backups.fail(&cluster, &["restore", "--from", &place], &format!("--from {place}/{}", of_all[1])).await?;
-    backups.succeed(&cluster, &["backup", "--all", "--to", &format!("{place}/{}", of_all[2])]).await?;
+    let unfinished = format!("{place}/{}", of_all[2]);
+    backups.fail(&cluster, &["backup", "a", "--to", &unfinished], "of other collections").await?;
+    backups.succeed(&cluster, &["backup", "--all", "--to", &unfinished]).await?;
     omma.delete_collection("a").await?;
-    backups.succeed(&cluster, &["restore", "--from", &format!("{place}/{}", of_all[2])]).await?;
+    backups.succeed(&cluster, &["restore", "--from", &unfinished]).await?;
     ensure!(cluster.client()?.get("a", "2").await?.is_some());
     Ok(())
 }
