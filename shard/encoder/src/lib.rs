@@ -57,6 +57,7 @@ mod tiff_directory;
 mod wait_estimate;
 mod watchdog;
 mod webp;
+mod weights;
 mod words;
 
 pub use batch::{Encoded, EncoderCounters};

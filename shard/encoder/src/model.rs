@@ -6,11 +6,12 @@ use std::sync::Arc;
 use omma_common::cache;
 use omma_common::error::ApiError;
 
-use super::error::{no_encoder, unreadable, unusable_model};
+use super::error::{no_encoder, unusable_model};
 use super::layout;
 use super::preprocess::Preprocessing;
 use super::preprocessor_config;
 use super::projection::Projection;
+use super::weights;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
 const BUILT_IN: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
@@ -110,7 +111,7 @@ impl Model {
         let name = directory.canonicalize().ok().and_then(|p| Some(p.file_name()?.to_string_lossy().into_owned()));
         Ok(Self {
             name: name.unwrap_or_else(|| directory.display().to_string()),
-            digest: digest(&graph)?,
+            digest: weights::digest(&graph)?,
             graph: OnnxGraph::File(graph),
             preprocessing,
             projection: None,
@@ -138,29 +139,6 @@ impl Model {
         }
         format!("omma-enc-{}", &hasher.finalize().to_hex()[..16])
     }
-}
-
-/// BLAKE3 over the graph, then over its external weights (`model.onnx_data`, `model.onnx.data` …) in the order of their
-/// names. Without external weights it is the plain digest of the graph, so that a copy of the built-in model has the
-/// same vector space.
-pub(super) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
-    let mut files = vec![graph.to_owned()];
-    if let (Some(folder), Some(name)) = (graph.parent(), graph.file_name().and_then(|n| n.to_str())) {
-        for entry in std::fs::read_dir(folder).map_err(unreadable(folder))? {
-            let path = entry.map_err(unreadable(folder))?.path();
-            let rest = path.file_name().and_then(|n| n.to_str()).and_then(|n| n.strip_prefix(name));
-            if rest.is_some_and(|rest| rest.starts_with("_data") || rest.starts_with(".data")) {
-                files.push(path);
-            }
-        }
-    }
-    files[1..].sort();
-    let mut hasher = blake3::Hasher::new();
-    for path in &files {
-        let mut file = std::fs::File::open(path).map_err(unreadable(path))?;
-        hasher.update_reader(&mut file).map_err(unreadable(path))?;
-    }
-    Ok(hasher.finalize())
 }
 
 #[cfg(test)]
@@ -198,7 +176,7 @@ mod tests {
         assert!(built_in.is_built_in() && copy.is_built_in());
         assert_ne!(built_in.space_id("r", 1280), copy.space_id("r", 1279));
         assert_ne!(built_in.space_id("r", 1280), copy.space_id("q", 1280));
-        // Weights beside the graph are part of the model.
+        // Weights with the usual name are part of the model.
         std::fs::write(folder.path().join("model.onnx_data"), "weights").unwrap();
         let other = Model::read(&ModelSource::Directory(folder.path().to_owned())).unwrap();
         assert_ne!(built_in.space_id("r", 1280), other.space_id("r", 1280));

@@ -18,8 +18,9 @@ use tokio::sync::{Mutex, Semaphore};
 use super::device::Device;
 use super::error::{Problem, unreadable};
 use super::layout::TextFiles;
-use super::model::{self, OnnxGraph};
+use super::model::OnnxGraph;
 use super::runtime::Runtime;
+use super::weights;
 use super::words::{MAX_TEXT_BYTES, nothing};
 use session::TextSession;
 use settings::TextSettings;
@@ -61,9 +62,11 @@ impl TextTower {
         })?;
         let tokenizer = std::fs::read(tokenizer).map_err(unreadable(tokenizer))?;
         let settings = TextSettings::read(&files.folders)?;
+        // Comes first, because it refuses files that the runtime must not read.
+        let digest = weights::digest(&files.graph)?;
         let session = super::session::build(runtime, "text tower", &OnnxGraph::File(files.graph.clone()), device)?;
         let mut session = TextSession::new(session, settings.pooling, picture)?;
-        let name = name(&files.graph, &tokenizer, &settings.canonical(session.length))?;
+        let name = name(digest, &tokenizer, &settings.canonical(session.length));
         let tokenizer = TextTokenizer::open(&tokenizer, settings, session.length)?;
         test_tower(&mut session, &tokenizer, dimension)?;
         let entry_bytes = size_of::<f32>() * dimension + MAX_TEXT_BYTES;
@@ -107,12 +110,12 @@ impl TextTower {
     }
 }
 
-fn name(graph: &std::path::Path, tokenizer: &[u8], settings: &str) -> Result<String, ApiError> {
+fn name(graph: blake3::Hash, tokenizer: &[u8], settings: &str) -> String {
     let mut hasher = blake3::Hasher::new();
-    hasher.update(model::digest(graph)?.as_bytes());
+    hasher.update(graph.as_bytes());
     hasher.update(blake3::hash(tokenizer).as_bytes());
     hasher.update(settings.as_bytes());
-    Ok(format!("omma-text-{}", &hasher.finalize().to_hex()[..16]))
+    format!("omma-text-{}", &hasher.finalize().to_hex()[..16])
 }
 
 /// Tests whether the tower accepts the shortest and the longest texts, whether its embeddings have the dimension of the

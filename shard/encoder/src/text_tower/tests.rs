@@ -62,6 +62,17 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
     }
 }
 
+#[tokio::test]
+async fn a_text_tower_may_not_name_weights_outside_its_folder() {
+    let folder = folder(&rows()[0]);
+    let mut graph = std::fs::read(fixtures().join("../external.onnx")).unwrap();
+    let at = memchr::memmem::find(&graph, b"weights.bin").unwrap();
+    graph[at..at + 3].copy_from_slice(b"../");
+    std::fs::write(TextFiles::find(folder.path()).unwrap().graph, graph).unwrap();
+    let error = start(&folder).unwrap().embed_text("a dog", deadline()).await.unwrap_err();
+    assert!(error.message.contains("only paths within the graph's folder"), "{error}");
+}
+
 #[test]
 fn tokens_are_those_of_the_reference() {
     for row in rows() {

@@ -1,0 +1,121 @@
+//! Finds the files that an ONNX model names. The messages here have only those fields of ONNX's messages that lead to
+//! tensors.
+
+use std::collections::BTreeSet;
+
+use prost::{DecodeError, Message};
+
+/// The names of all files in which tensors of a serialised model keep their data, as the model spells them.
+pub(super) fn external_files(model: &[u8]) -> Result<BTreeSet<String>, DecodeError> {
+    let Model { graph, functions } = Model::decode(model)?;
+    let mut tensors = Tensors::default();
+    graph.into_iter().for_each(|graph| tensors.add_graph(graph));
+    for Function { nodes, default_attributes } in functions {
+        tensors.add_nodes(nodes);
+        default_attributes.into_iter().for_each(|attribute| tensors.add_attribute(attribute));
+    }
+    let external = tensors.0.into_iter().filter(|tensor| tensor.data_location != IN_THE_GRAPH);
+    let entries = external.flat_map(|tensor| tensor.external_data);
+    Ok(entries.filter(|entry| entry.key == "location").map(|entry| entry.value).collect())
+}
+
+/// The tensors found so far. prost limits how deeply graphs are nested.
+#[derive(Default)]
+struct Tensors(Vec<Tensor>);
+
+impl Tensors {
+    fn add_graph(&mut self, graph: Graph) {
+        self.0.extend(graph.initializers);
+        self.add_sparse(graph.sparse_initializers);
+        self.add_nodes(graph.nodes);
+    }
+
+    fn add_nodes(&mut self, nodes: Vec<Node>) {
+        nodes.into_iter().flat_map(|node| node.attributes).for_each(|attribute| self.add_attribute(attribute));
+    }
+
+    fn add_attribute(&mut self, attribute: Attribute) {
+        self.0.extend(attribute.tensor.into_iter().chain(attribute.tensors));
+        self.add_sparse(attribute.sparse_tensor.into_iter().chain(attribute.sparse_tensors));
+        attribute.graph.into_iter().chain(attribute.graphs).for_each(|graph| self.add_graph(graph));
+    }
+
+    fn add_sparse(&mut self, tensors: impl IntoIterator<Item = SparseTensor>) {
+        self.0.extend(tensors.into_iter().flat_map(|sparse| [sparse.values, sparse.indices]).flatten());
+    }
+}
+
+#[derive(Message)]
+struct Model {
+    #[prost(message, optional, tag = "7")]
+    graph: Option<Graph>,
+    #[prost(message, repeated, tag = "25")]
+    functions: Vec<Function>,
+}
+
+#[derive(Message)]
+struct Function {
+    #[prost(message, repeated, tag = "7")]
+    nodes: Vec<Node>,
+    #[prost(message, repeated, tag = "11")]
+    default_attributes: Vec<Attribute>,
+}
+
+#[derive(Message)]
+struct Graph {
+    #[prost(message, repeated, tag = "1")]
+    nodes: Vec<Node>,
+    #[prost(message, repeated, tag = "5")]
+    initializers: Vec<Tensor>,
+    #[prost(message, repeated, tag = "15")]
+    sparse_initializers: Vec<SparseTensor>,
+}
+
+#[derive(Message)]
+struct Node {
+    #[prost(message, repeated, tag = "5")]
+    attributes: Vec<Attribute>,
+}
+
+#[derive(Message)]
+struct Attribute {
+    #[prost(message, optional, tag = "5")]
+    tensor: Option<Tensor>,
+    #[prost(message, optional, tag = "6")]
+    graph: Option<Graph>,
+    #[prost(message, repeated, tag = "10")]
+    tensors: Vec<Tensor>,
+    #[prost(message, repeated, tag = "11")]
+    graphs: Vec<Graph>,
+    #[prost(message, optional, tag = "22")]
+    sparse_tensor: Option<SparseTensor>,
+    #[prost(message, repeated, tag = "23")]
+    sparse_tensors: Vec<SparseTensor>,
+}
+
+#[derive(Message)]
+struct SparseTensor {
+    #[prost(message, optional, tag = "1")]
+    values: Option<Tensor>,
+    #[prost(message, optional, tag = "2")]
+    indices: Option<Tensor>,
+}
+
+/// The default of [`Tensor::data_location`].
+const IN_THE_GRAPH: i32 = 0;
+
+#[derive(Message)]
+struct Tensor {
+    #[prost(message, repeated, tag = "13")]
+    external_data: Vec<Entry>,
+    #[prost(int32, tag = "14")]
+    data_location: i32,
+}
+
+#[derive(Message)]
+struct Entry {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, tag = "2")]
+    value: String,
+}
