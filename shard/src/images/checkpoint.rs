@@ -19,6 +19,8 @@ use omma_index::Export;
 
 /// This file is written last. A folder without it is not a complete checkpoint.
 const MANIFEST: &str = "manifest";
+/// The manifest while it is written. It gets its name once it is complete and durable.
+const UNFINISHED_MANIFEST: &str = "manifest.new";
 /// The folder of the graph and the attribute index.
 const FILES: &str = "files";
 
@@ -91,9 +93,11 @@ pub(super) fn write(
 }
 
 fn write_durably(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
-    let mut file = fs::File::create(folder.join(MANIFEST))?;
+    let unfinished = folder.join(UNFINISHED_MANIFEST);
+    let mut file = fs::File::create(&unfinished)?;
     file.write_all(manifest)?;
     file.sync_all()?;
+    fs::rename(unfinished, folder.join(MANIFEST))?;
     fs::File::open(folder)?.sync_all()
 }
 
@@ -127,6 +131,21 @@ pub(super) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoint>, StateE
         return Ok(Some(Checkpoint { covered, collection: manifest.collection, graph, attributes }));
     }
     Ok(None)
+}
+
+/// Removes what a process that died has left of all collections' checkpoints: unfinished ones, and those that a newer one
+/// has replaced. No checkpoint may be written meanwhile.
+pub(super) fn remove_leftovers(folder: &Path) -> Result<(), StateError> {
+    let mut kept_uid = None;
+    for (uid, number) in numbered_folders(folder, 16)?.into_iter().rev() {
+        let path = path(folder, uid, number);
+        if kept_uid != Some(uid) && path.join(MANIFEST).try_exists().map_err(at(&path))? {
+            kept_uid = Some(uid);
+        } else {
+            remove_folder(&path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes a folder, if it exists.
@@ -220,6 +239,31 @@ pub(super) mod tests {
         assert_eq!(whole(&folder).unwrap(), (first, a.bytes.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
         assert_eq!((whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()), (second, vec![3]));
+    }
+
+    /// The process dies at each step of the second checkpoint in turn.
+    #[test]
+    fn only_the_newest_complete_checkpoint_is_left_after_a_death() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("checkpoints");
+        let first = write(&folder, &collection(), &export(1_000, 5), &[]).unwrap();
+        write(&folder, &StoredCollection { uid: 2, ..collection() }, &export(1_000, 5), &[]).unwrap();
+        let second = path(&folder, 1, 2);
+        let steps: [&dyn Fn(); 3] = [
+            &|| fs::create_dir(&second).unwrap(),
+            &|| drop(graph_files::write(&second.join(FILES), &[b"begun"]).unwrap()),
+            &|| fs::write(second.join(UNFINISHED_MANIFEST), "").unwrap(),
+        ];
+        for done in 1..=steps.len() {
+            steps[..done].iter().for_each(|step| step());
+            remove_leftovers(&folder).unwrap();
+            assert_eq!(numbered_folders(&folder, 16).unwrap(), [(1, 1), (2, 1)]);
+            assert_eq!(whole(&folder).unwrap().0, first);
+        }
+        fs::create_dir(&second).unwrap();
+        write_durably(&second, b"complete").unwrap();
+        remove_leftovers(&folder).unwrap();
+        assert_eq!(numbered_folders(&folder, 16).unwrap(), [(1, 2), (2, 1)]);
     }
 
     /// Flips a byte of the largest files in turn, at a few places.

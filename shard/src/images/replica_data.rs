@@ -137,6 +137,7 @@ impl ReplicaData {
 
     /// Opens all collections, from `preloaded` where it has them.
     pub(super) fn open_collections(self, mut preloaded: Preloaded) -> Result<Self, StateError> {
+        checkpoint::remove_leftovers(&self.checkpoints)?;
         for entry in self.table.prefix(keys::COLLECTIONS) {
             let stored: StoredCollection = open_message("collection", &entry?.1)?;
             if stored.dropped {
