@@ -1477,6 +1477,10 @@ pub struct PutRecord {
     /// level 2.
     #[prost(bool, tag = "7")]
     pub reencoded: bool,
+    /// The picture's thumbnail was made again: the record also replaces one with another thumbnail, or with none. False until
+    /// the cluster has feature level 3.
+    #[prost(bool, tag = "8")]
+    pub new_thumbnail: bool,
 }
 impl ::prost::Name for PutRecord {
     const NAME: &'static str = "PutRecord";

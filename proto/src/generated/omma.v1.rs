@@ -3536,7 +3536,8 @@ impl ::prost::Name for ListImagesRequest {
         "/omma.v1.ListImagesRequest".into()
     }
 }
-/// Orders by a number or a time. Images without the attribute are not listed.
+/// Orders by a number or a time. Images with equal values are ordered by id, ascending. Images without the attribute are not
+/// listed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOrder {
     #[prost(string, tag = "1")]
@@ -3973,8 +3974,8 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteImages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. Pages ordered by
-        /// id or by that time contain every image exactly once that exists the whole time.
+        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
+        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
         pub async fn list_images(
             &mut self,
             request: impl tonic::IntoRequest<super::ListImagesRequest>,
@@ -4114,8 +4115,8 @@ pub mod image_service_server {
             tonic::Response<super::DeleteImagesResponse>,
             tonic::Status,
         >;
-        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. Pages ordered by
-        /// id or by that time contain every image exactly once that exists the whole time.
+        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
+        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
         async fn list_images(
             &self,
             request: tonic::Request<super::ListImagesRequest>,
@@ -5369,7 +5370,8 @@ impl ::prost::Name for WeightedTarget {
     }
 }
 /// Limits the hits with the same value of an attribute. Images without the attribute are not limited. An image with a
-/// list of strings counts for each of them.
+/// list of strings counts for each of them, and is left out if better hits have filled one. Attributes of hits that are
+/// limited by omma.colours include it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupBy {
     #[prost(string, tag = "1")]
