@@ -126,7 +126,7 @@ pub(super) async fn read(
 }
 
 fn image(record: node::PutRecord) -> pb::BackupImage {
-    let node::PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros, reencoded: _ } = record;
+    let node::PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros, .. } = record;
     let [embedding, content_digest, thumbnail] = [embedding, content_digest, thumbnail].map(|bytes| bytes.to_vec());
     // Kept as it is, even if it is no real time.
     let (seconds, nanos) = (create_micros.div_euclid(MICROS), (create_micros.rem_euclid(MICROS) * 1000) as i32);
@@ -194,7 +194,7 @@ fn record(path: &str, image: &pb::BackupImage, dimension: usize, limits: &Limits
         create_micros: image
             .create_time
             .map_or(0, |time| time.seconds.saturating_mul(MICROS).saturating_add(i64::from(time.nanos) / 1000).max(0)),
-        reencoded: false,
+        ..Default::default()
     })
 }
 

@@ -20,7 +20,7 @@ use crate::group::state_machine::StateError;
 use crate::images::colours::{self, add_colours};
 use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metadata::feature_level::{ALIASES_AND_TIMES, REMEMBERED_REQUESTS};
+use crate::metadata::feature_level::{ALIASES_AND_TIMES, NEW_THUMBNAILS, REMEMBERED_REQUESTS};
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
@@ -167,9 +167,20 @@ impl RecordBuilder<'_> {
             }
             None => return Err(errors::missing("content")),
         };
-        let reencoded = reencode && self.node.metadata.current().feature_level >= ALIASES_AND_TIMES;
+        let level = self.node.metadata.current().feature_level;
+        let reencoded = reencode && level >= ALIASES_AND_TIMES;
+        let new_thumbnail = reencode && level >= NEW_THUMBNAILS && !thumbnail.is_empty();
         let embedding = to_bytes(&embedding);
-        Ok(PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros: 0, reencoded })
+        Ok(PutRecord {
+            id,
+            embedding,
+            attributes,
+            content_digest,
+            thumbnail,
+            create_micros: 0,
+            reencoded,
+            new_thumbnail,
+        })
     }
 
     /// What the record stores of a picture. A picture that is already stored is encoded again only with `reencode`.

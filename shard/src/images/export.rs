@@ -181,6 +181,10 @@ impl ChangeReader<'_> {
             {
                 self.bytes += record.encoded_len();
                 (self.uid, self.batch.dimension, self.batch.quantization) = (uid, dimension, quantization);
+                // An earlier pass may have sent the same picture before it was encoded again. The target would keep that.
+                if self.at.index > 0 {
+                    self.batch.removed_ids.push(record.id.clone());
+                }
                 self.batch.records.push(record);
             }
             self.at.key = key;

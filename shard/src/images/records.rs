@@ -78,7 +78,7 @@ pub(super) fn put_record(
     let Some(embedding) = embedding_bytes(table, uid, key)? else { return Ok(None) };
     let thumbnail = thumbnail(table, uid, key)?;
     let StoredRecord { id, attributes, content_digest, create_micros, .. } = stored;
-    Ok(Some(PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros, reencoded: false }))
+    Ok(Some(PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros, ..Default::default() }))
 }
 
 /// What to read of an image besides its attributes.

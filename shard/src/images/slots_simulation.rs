@@ -159,6 +159,9 @@ impl World {
                     let record = |(id, v): &(String, Option<Vec<f32>>)| PutRecord {
                         id: id.clone(),
                         embedding: omma_common::vector::to_bytes(v.as_ref().unwrap()),
+                        // Some images are always the same picture, which is encoded again.
+                        content_digest: if id.len() % 2 == 0 { vec![7].into() } else { Default::default() },
+                        reencoded: true,
                         ..Default::default()
                     };
                     Command::Put(PutRecords {

@@ -97,8 +97,15 @@ impl StateMachine for ImageState {
     }
 }
 
-/// Records with their embeddings, by collection and key; `None`: the record is removed.
-type ChangedRecords = BTreeMap<(u64, RecordKey), Option<(StoredRecord, Bytes)>>;
+/// A record that a batch writes.
+struct NewRecord {
+    stored: StoredRecord,
+    embedding: Bytes,
+    thumbnail: Bytes,
+}
+
+/// Records by collection and key; `None`: the record is removed.
+type ChangedRecords = BTreeMap<(u64, RecordKey), Option<NewRecord>>;
 
 /// The changes of committed commands that are not in the store yet: one batch for several log entries.
 pub(super) struct PendingChanges<'a> {
@@ -228,8 +235,8 @@ impl<'a> PendingChanges<'a> {
             Some(old) if self.is_unchanged(uid, old, &record)? => return Ok(PutEffect::Unchanged),
             Some(old) => (PutEffect::Replaced, self.remove_record(uid, old)?),
         };
-        // `reencoded` only tells that the record must be replaced. It is not stored.
-        record.reencoded = false;
+        // These only tell when the record must be replaced. They are not stored.
+        (record.reencoded, record.new_thumbnail) = (false, false);
         if record.create_micros == 0 && now != 0 {
             record.create_micros = replaced.unwrap_or(now);
         }
@@ -240,7 +247,7 @@ impl<'a> PendingChanges<'a> {
         count_record(self.collection_mut(uid, 0, 0), &stored, 1);
         write_record(&mut self.batch, uid, key, &stored, &embedding, &thumbnail);
         self.ids.insert((uid, stored.id.clone()), Some(key));
-        self.records.insert((uid, key), Some((stored, embedding)));
+        self.records.insert((uid, key), Some(NewRecord { stored, embedding, thumbnail }));
         Ok(effect)
     }
 
@@ -268,7 +275,7 @@ fn insert_into_indexes(
 ) -> Result<(), StateError> {
     for ((uid, key), changed) in records {
         let stored = collections.get(uid).filter(|stored| !stored.dropped);
-        let (Some((record, embedding)), Some(stored)) = (changed, stored) else { continue };
+        let (Some(NewRecord { stored: record, embedding, .. }), Some(stored)) = (changed, stored) else { continue };
         let collection = match data.collections.live(*uid) {
             Some(live) => live,
             None => {

@@ -16,6 +16,9 @@ pub(super) const REMOVAL_CHECKS_GROUPS: u32 = 1;
 /// the stored record.
 pub(crate) const ALIASES_AND_TIMES: u32 = 2;
 
+/// A picture that is encoded again also replaces a record that only differs in its thumbnail.
+pub(crate) const NEW_THUMBNAILS: u32 = 3;
+
 /// Every write takes effect once: the metadata remember requests, and shard groups recognise a retry whose alias was switched.
 pub(crate) const REMEMBERED_REQUESTS: u32 = 3;
 

@@ -9,7 +9,7 @@ use crate::images::collection::{data_bytes, dropped};
 use crate::images::command::refused;
 use crate::images::create_time::time_or_key;
 use crate::images::keys::{self, RECORDS_PER_COMMAND, RecordKey};
-use crate::images::records::{count_record, embedding_bytes, key_of, record};
+use crate::images::records::{count_record, embedding_bytes, key_of, record, thumbnail};
 use crate::images::retry;
 
 impl PendingChanges<'_> {
@@ -100,7 +100,7 @@ impl PendingChanges<'_> {
 
     fn record(&self, uid: u64, key: RecordKey) -> Result<Option<StoredRecord>, StateError> {
         match self.records.get(&(uid, key)) {
-            Some(changed) => Ok(changed.as_ref().map(|(stored, _)| stored.clone())),
+            Some(changed) => Ok(changed.as_ref().map(|new| new.stored.clone())),
             None => record(&self.data.table, uid, key),
         }
     }
@@ -113,10 +113,18 @@ impl PendingChanges<'_> {
         if !is_same || (!record.content_digest.is_empty() && !record.reencoded) {
             return Ok(is_same);
         }
-        let embedding = match self.records.get(&(uid, key)) {
-            Some(changed) => changed.as_ref().map(|(_, embedding)| embedding.clone()),
-            None => embedding_bytes(&self.data.table, uid, key)?,
+        let (table, pending) = (&self.data.table, self.records.get(&(uid, key)).and_then(Option::as_ref));
+        let embedding = match pending {
+            Some(new) => Some(new.embedding.clone()),
+            None => embedding_bytes(table, uid, key)?,
         };
-        Ok(embedding.is_some_and(|embedding| embedding == record.embedding))
+        let is_same = embedding.is_some_and(|embedding| embedding == record.embedding);
+        if !is_same || !record.new_thumbnail {
+            return Ok(is_same);
+        }
+        Ok(match pending {
+            Some(new) => new.thumbnail == record.thumbnail,
+            None => thumbnail(table, uid, key)? == record.thumbnail,
+        })
     }
 }

@@ -69,11 +69,35 @@ fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
     assert_eq!(effect(3, -1.0, true), Some(PutEffect::Replaced));
     assert_eq!(effect(4, -1.0, true), Some(PutEffect::Unchanged));
     let ((uid, key), stored) = p.records.iter().find_map(|(at, changed)| Some((*at, changed.as_ref()?))).unwrap();
-    let (id, content_digest) = (stored.0.id.clone(), stored.0.content_digest.clone());
-    let record = PutRecord { id, content_digest, embedding: stored.1.clone(), ..PutRecord::default() };
+    let (id, content_digest) = (stored.stored.id.clone(), stored.stored.content_digest.clone());
+    let record = PutRecord { id, content_digest, embedding: stored.embedding.clone(), ..PutRecord::default() };
     let digest = digest::to_bytes(digest::of(uid, key, &record));
-    assert_eq!(stored.0.record_digest, digest, "`reencoded` is no part of the record");
+    assert_eq!(stored.stored.record_digest, digest, "`reencoded` is no part of the record");
     assert_eq!(p.collections[&1].image_count, 1);
+}
+
+#[test]
+fn a_new_thumbnail_replaces_another_or_none() {
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
+    let mut effect = |index, thumbnail: &'static str, new_thumbnail| {
+        let record = PutRecord {
+            id: "a".into(),
+            embedding: omma_common::vector::to_bytes(&[1.0, 0.0]),
+            content_digest: vec![7].into(),
+            thumbnail: thumbnail.into(),
+            reencoded: true,
+            new_thumbnail,
+            ..PutRecord::default()
+        };
+        let put = Command::Put(PutRecords { dimension: 2, records: vec![record], ..PutRecords::default() });
+        run(&mut p, index, &crate::images::command::encode("", 1, put)).effects().next()
+    };
+    assert_eq!(effect(1, "", false), Some(PutEffect::Created));
+    assert_eq!(effect(2, "old", false), Some(PutEffect::Unchanged), "as replicas of older versions decide");
+    assert_eq!(effect(3, "old", true), Some(PutEffect::Replaced));
+    assert_eq!(effect(4, "new", true), Some(PutEffect::Replaced));
+    assert_eq!(effect(5, "new", true), Some(PutEffect::Unchanged));
 }
 
 #[test]
