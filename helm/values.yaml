@@ -139,7 +139,7 @@ shard:
     # What happens to the disks of removed pods. Delete loses data if pods are removed without draining.
     # @schema {enum: [Retain, Delete]}
     whenScaled: Retain
-  # Another model than the built-in one: a folder in Hugging Face's ONNX layout. All pods need the same model.
+  # Another model than the built-in one: a folder in Hugging Face's ONNX layout. It cannot change after the first install.
   model:
     # Volume with the model, such as {persistentVolumeClaim: {claimName: clip, readOnly: true}}.
     volume: {}

@@ -154,7 +154,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     let servers = async {
         // When one server ends, so does the other: neither is of use alone.
         let (shard, coordinator) = tokio::join!(
-            ending(run_shard(shard, of_shard, Some(in_process.clone()), stopping.clone()), &stop),
+            ending(run_shard(shard, of_shard.clone(), Some(in_process.clone()), stopping.clone()), &stop),
             ending(run_coordinator(coordinator, of_coordinator, Some(in_process), http, stopping.clone()), &stop),
         );
         shard.and(coordinator)
@@ -175,7 +175,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
             args.listen,
             args.data.display()
         );
-        announce(context.output, &text, &dialer, &args.shard_listen).await;
+        announce(context.output, &text, &dialer, &args.shard_listen, &of_shard).await;
     };
     // Only the end of the servers ends the command.
     let others = async { tokio::join!(signals, announcing, std::future::pending::<()>()) };
@@ -218,7 +218,7 @@ async fn ending(server: impl Future<Output = Result<(), CliError>>, stop: &shutd
 }
 
 /// Prints `text` once the cluster is ready. Asks the shard node, which needs no API key.
-async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str) {
+async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str, probes: &Probes) {
     let started = Instant::now();
     let mut said_slow = false;
     let Ok(endpoint) = dialer.endpoint(shard) else { return };
@@ -229,6 +229,7 @@ async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str) {
             && let leaders = answer.into_inner().leaders
             && leaders.len() > 1
             && leaders.iter().all(|group| group.leader_node_id != 0)
+            && probes.not_ready_reason().is_none()
         {
             // The servers run even if the output is closed.
             let _ = output.say(text);
@@ -236,7 +237,8 @@ async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str) {
         }
         if !said_slow && started.elapsed() > SLOW_START {
             said_slow = true;
-            note(format!("omma: not ready after {SLOW_START:?}; the log above may say why"));
+            let why = probes.not_ready_reason().unwrap_or_else(|| "the log above may say why".to_owned());
+            note(format!("omma: not ready after {SLOW_START:?}; {why}"));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

@@ -224,6 +224,9 @@ pub(super) fn check_space(node: &Node, wanted: &str) -> ApiResult<()> {
     if wanted == own {
         return Ok(());
     }
+    if let Some(problem) = node.model_mismatch() {
+        return Err(ApiError::new(Reason::VectorSpaceMismatch, problem));
+    }
     let message = format!(
         "the collection is in vector space {wanted:?} and this cluster's encoder is {own:?}: \
          send embeddings, or use a collection that was created without a vector space of its own"

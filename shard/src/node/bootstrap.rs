@@ -26,9 +26,11 @@ const REGISTRATION_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) async fn find_cluster(node: &Node) {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
     while node.metadata.current().cluster_id.is_empty() {
-        if let Err(reason) = attempt(node).await {
+        let obstacle = attempt(node).await.err();
+        if let Some(reason) = &obstacle {
             tracing::info!(%reason, "not in a cluster yet");
         }
+        *node.join_obstacle.lock() = obstacle;
         tokio::time::sleep(backoff.next_wait()).await;
     }
     tracing::info!(cluster_id = node.metadata.current().cluster_id, node_id = node.node_id, "in the cluster");
@@ -133,7 +135,9 @@ async fn join_any(node: &Node) -> Result<(), String> {
         match peers::join(&node.dialer, &address, request.clone()).await {
             Ok(_) => return Ok(()),
             // The other peers would give the same answer.
-            Err(status) if reason_of(&status) == Some(Reason::NodeRemoved) => return Err(status.message().to_owned()),
+            Err(status) if matches!(reason_of(&status), Some(Reason::NodeRemoved | Reason::VectorSpaceMismatch)) => {
+                return Err(status.message().to_owned());
+            }
             Err(status) => last_error = format!("{address}: {}", status.message()),
         }
     }
@@ -150,7 +154,10 @@ pub(super) async fn keep_registered(node: &Node) {
         let metadata = node.metadata.current();
         let known =
             metadata.nodes.iter().any(|n| (n.node_id, &n.address, &n.zone) == (own.node_id, &own.address, &own.zone));
-        if !registered || !known || node.metadata_replica.status().leader.is_none() {
+        if let Some(problem) = node.model_mismatch() {
+            // The cluster would refuse it. It keeps its replicas running, so that they vote and can be backed up.
+            tracing::error!(%problem, "this node cannot encode pictures, and does not become ready");
+        } else if !registered || !known || node.metadata_replica.status().leader.is_none() {
             match join_any(node).await {
                 Ok(()) => registered = true,
                 Err(reason) => {

@@ -18,6 +18,20 @@ impl Node {
         VectorSpace { id: info.space_id.clone(), dimension: info.dimension }
     }
 
+    /// What is wrong if this node's model is not the one with which its cluster was formed.
+    pub(crate) fn model_mismatch(&self) -> Option<String> {
+        let (own, metadata) = (self.encoder_space(), self.metadata.current());
+        let clusters = metadata.encoder_space.as_ref().filter(|space| **space != own)?;
+        Some(format!(
+            "the model {} of the node {} has the vector space {}, and the cluster's model has {}: start the node with \
+             the --model that the cluster was formed with; another model needs a new cluster",
+            self.encoder.info().model,
+            self.config.advertise,
+            own.id,
+            clusters.id
+        ))
+    }
+
     /// This node as the cluster map lists it.
     pub(crate) fn description(&self) -> internal::Node {
         let (address, zone) = (self.config.advertise.clone(), self.config.flags.zone.clone());

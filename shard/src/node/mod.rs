@@ -142,6 +142,8 @@ pub(crate) struct Node {
     /// Memory for responses to reads until they are sent, in bytes.
     pub(crate) response_memory: Arc<FairQuota>,
     pub(crate) recall: RecallSampler,
+    /// Why the last attempt to form or join a cluster failed.
+    join_obstacle: Mutex<Option<String>>,
     comparisons: Mutex<Comparisons>,
     /// Whether each node last reported a nearly full disk.
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
@@ -176,6 +178,7 @@ impl Node {
             reads: FairSemaphore::new(cores() * 2, MAX_WAITING_READS),
             response_memory: FairQuota::new(config.answer_bytes),
             recall: RecallSampler::new(config.flags.recall_sample),
+            join_obstacle: Mutex::default(),
             comparisons: Mutex::default(),
             disk_nearly_full: Mutex::default(),
             store,

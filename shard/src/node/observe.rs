@@ -34,9 +34,11 @@ impl Node {
         let max_unindexed = self.config.flags.max_unindexed as u64 / 2;
         let states: Vec<_> = shards.iter().map(|s| s.state.clone()).collect();
         let stats = blocking(move || states.iter().map(|s| s.stats()).collect::<Vec<_>>()).await;
+        // A leader encodes the pictures of its group.
+        let can_encode = self.model_mismatch().is_none();
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
             replica.applied_index = stats.applied;
-            replica.may_lead = stats.unindexed <= max_unindexed;
+            replica.may_lead = can_encode && stats.unindexed <= max_unindexed;
             replica.image_count = stats.images;
         }
         let (node_id, group_ids_on_disk) = (self.node_id, self.local_replicas.groups());

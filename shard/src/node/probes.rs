@@ -30,7 +30,11 @@ impl HealthSource for Node {
     fn not_ready_reason(&self) -> Option<String> {
         let metadata = self.metadata.current();
         if !metadata.nodes.iter().any(|node| node.node_id == self.node_id) {
-            return Some("not a member of a cluster yet".to_owned());
+            let why = self.join_obstacle.lock().as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+            return Some(format!("not a member of a cluster yet{why}"));
+        }
+        if let Some(problem) = self.model_mismatch() {
+            return Some(problem);
         }
         let replicas = self.replicas();
         let failed = || replicas.iter().find_map(Replica::failure).map(|error| error.to_string());
