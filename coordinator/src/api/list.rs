@@ -1,13 +1,15 @@
 //! Lists and counts images by filter.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::per_value::value_key;
+use omma_common::per_value::{tie_break, value_key};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use super::{filter, pages, validate};
@@ -17,6 +19,8 @@ use crate::router::GroupReader;
 
 /// A page ends once its images have this many bytes.
 const PAGE_BYTES: usize = 8 << 20;
+/// Changes with the sort keys of the shard nodes, so that page tokens of older versions are refused.
+const SORT_KEY_FORMAT: u8 = 2;
 /// Most attributes whose values one call counts.
 const MAX_COUNTED: usize = 16;
 /// Values per attribute if the request does not say how many.
@@ -71,7 +75,7 @@ fn hash_of_list(request: &pb::ListImagesRequest, collection: &Collection) -> [u8
     let pb::ListImagesRequest { filter, id_prefix, order, .. } = request.clone();
     let list = pb::ListImagesRequest { filter, id_prefix, order, ..Default::default() };
     let mut short = [0; 4];
-    let list = [&collection.entry.uid.to_be_bytes()[..], &list.encode_to_vec()].concat();
+    let list = [&[SORT_KEY_FORMAT][..], &collection.entry.uid.to_be_bytes(), &list.encode_to_vec()].concat();
     short.copy_from_slice(&blake3::hash(&list).as_bytes()[..4]);
     short
 }
@@ -152,12 +156,17 @@ fn merge_values<'a>(
             let name = value.value.as_ref().map(value_key).unwrap_or_default();
             let sum = counts.entry(name).or_insert_with(|| pb::ValueCount { image_count: 0, ..value.clone() });
             sum.image_count += value.image_count;
+            // 5 and 5.0 are one value. Which of them a group reports first must not matter.
+            if matches!(value.value, Some(pb::AttributeValue { kind: Some(Kind::IntegerValue(_)) })) {
+                sum.value.clone_from(&value.value);
+            }
         }
     }
     let mut values: Vec<_> = counts.into_values().collect();
-    values.sort_by_key(|value| std::cmp::Reverse(value.image_count));
     truncated |= values.len() > most;
+    values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(tie_break)));
     values.truncate(most);
+    values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(value_key)));
     pb::AttributeCounts { attribute: name.to_owned(), values, truncated }
 }
 
@@ -214,7 +223,7 @@ mod tests {
         let two = Some(pb::AttributeValue { kind: Some(pb::attribute_value::Kind::FloatValue(2.0)) });
         let float =
             pb::AttributeCounts { values: vec![pb::ValueCount { value: two, image_count: 1 }], ..Default::default() };
-        let merged = merge_values("a", [part(&[(2, 3)]), float].iter(), 2);
+        let merged = merge_values("a", [float, part(&[(2, 3)])].iter(), 2);
         assert_eq!(merged.values.iter().map(|v| v.image_count).collect::<Vec<_>>(), [4], "2 is 2.0");
         assert_eq!(merged.values[0].value, value(2));
     }

@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 
-use bytes::Bytes;
 use omma_common::slot::{SlotSet, slot_of};
 use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
 use omma_proto::v1::{Filter, ImageOrder};
@@ -16,7 +15,7 @@ use super::state::ImageState;
 use crate::group::state_machine::StateError;
 use crate::store::TableView;
 use omma_index::AllowList;
-use omma_index::attributes::{INSERTION, Order, Selection, SortKey};
+use omma_index::attributes::{AttributeIndex, INSERTION, Order, PageOptions, Selection, SortKey};
 
 /// A page ends once its images have this many bytes.
 const PAGE_BYTES: usize = 4 << 20;
@@ -59,11 +58,14 @@ impl ImageState {
         let mut read = self.read(uid, options.slots);
         while let Some(view) = read.attempt()? {
             let (page, raced) = match options.order {
-                None => by_id(&view, options)?.map_or_else(|| by_id_from_index(&view, options), Ok)?,
+                None => match by_id(&view, options)? {
+                    Some(found) => found,
+                    None => from_index(&view, options, AttributeIndex::page_by_id)?,
+                },
                 Some(order) => {
                     let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
-                    let order = Order { attribute, descending: order.descending, group: self.inner.group };
-                    by_attribute(&view, options, order)?
+                    let order = Order { attribute, descending: order.descending };
+                    from_index(&view, options, |index, page| index.page(order, page))?
                 }
             };
             if view.is_consistent(raced) {
@@ -128,60 +130,33 @@ fn ids_in_order(
     Ok(Some(ids))
 }
 
-/// As [`by_id`], when most ids in the table are not wanted: finds the wanted ones through the attribute index.
-fn by_id_from_index(view: &CollectionView<'_>, options: &ListOptions<'_>) -> Result<(Page, bool), StateError> {
-    let (all, prefix, wants) = (Filter::default(), options.id_prefix.as_bytes(), |id: &str| options.wants(id, view));
-    let filter = options.filter.unwrap_or(&all);
-    let next = |after: &Option<String>, count| {
-        let after = after.as_ref().map_or(options.after, |id| id.as_bytes());
-        view.collection.attributes.read().page_by_id(filter, prefix, after, count, wants)
-    };
-    from_index(view, options, next, |id| id.clone().into())
-}
-
-fn by_attribute(
+/// Fills a page with the records that `next` finds in the attribute index.
+fn from_index(
     view: &CollectionView<'_>,
     options: &ListOptions<'_>,
-    order: Order<'_>,
-) -> Result<(Page, bool), StateError> {
-    let first = SortKey::try_from(options.after).ok();
-    let next = |after: &Option<SortKey>, count| {
-        let after = after.as_ref().or(first.as_ref());
-        view.collection.attributes.read().page(order, options.filter, after, count)
-    };
-    from_index(view, options, next, |sort_key| sort_key.to_vec().into())
-}
-
-/// Fills a page with the records that `next` returns after a sort key.
-fn from_index<K: Clone>(
-    view: &CollectionView<'_>,
-    options: &ListOptions<'_>,
-    next: impl Fn(&Option<K>, usize) -> Vec<(K, RecordKey)>,
-    encode: impl Fn(&K) -> Bytes,
+    next: impl Fn(&AttributeIndex, PageOptions<'_>) -> Vec<(SortKey, RecordKey)>,
 ) -> Result<(Page, bool), StateError> {
     let CollectionView { data, collection, .. } = view;
     let removals = data.removals.now();
     // A replaced image has another record, so it may have been seen twice or not at all.
     let checked = |page| Ok((page, !data.removals.is_unchanged_since(removals)));
-    let (mut page, mut bytes, mut after) = (Page::default(), 0, None);
+    let (mut page, mut bytes, mut after) = (Page::default(), 0, options.after.to_vec());
     // One image more than requested, to know whether more follow.
-    let asked = options.count + 1;
+    let (count, is_wanted) = (options.count + 1, &|id: &str| options.wants(id, view));
     loop {
-        let found = next(&after, asked);
-        let is_end = found.len() < asked;
-        after = found.last().map(|(sort_key, _)| sort_key.clone());
+        let asked = PageOptions { filter: options.filter, is_wanted, after: &after, count };
+        let found = next(&collection.attributes.read(), asked);
+        let is_end = found.len() < count;
         let table = data.table.view();
         for (sort_key, key) in found {
+            after.clone_from(&sort_key);
             // A record that is in the index but not in the table is about to be applied.
             let Some(image) = image(&table, collection.uid, key, options.parts)? else { continue };
-            if !options.wants(&image.id, view) {
-                continue;
-            }
             if options.is_full(&page, bytes) {
                 return checked(Page { more: true, ..page });
             }
             bytes += image.encoded_len();
-            page.images.push(ListedImage { image: Some(image), sort_key: encode(&sort_key) });
+            page.images.push(ListedImage { image: Some(image), sort_key: sort_key.into() });
         }
         if is_end {
             return checked(page);

@@ -1,13 +1,15 @@
 //! Counts the records with each value of an attribute (facets).
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::hash::Hash;
 
+use omma_common::per_value::{StringDigest, TieBreak, string_digest, tie_break};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 use prost_types::Timestamp;
 
-use super::field::{Field, StringDigest, digest};
+use super::field::Field;
 use super::ordered::Ordered;
 use super::{AttributeIndex, Selection};
 
@@ -29,7 +31,14 @@ impl CountedValue {
             Some(Kind::StringListValue(list)) => &list.values,
             _ => return None,
         };
-        strings.iter().find(|text| digest(text) == *wanted).map(String::as_str)
+        strings.iter().find(|text| string_digest(text) == *wanted).map(String::as_str)
+    }
+
+    fn tie_break(&self) -> TieBreak {
+        match self {
+            Self::Known(value) => tie_break(value),
+            Self::StringOf(_, digest) => TieBreak::String(*digest),
+        }
     }
 }
 
@@ -41,10 +50,10 @@ impl AttributeIndex {
         let mut counts = field_counts(field, selection, &self.keys);
         let truncated = counts.len() > most;
         if truncated {
-            counts.select_nth_unstable_by_key(most, |(_, count)| std::cmp::Reverse(*count));
+            counts.select_nth_unstable_by_key(most, |(value, count)| (Reverse(*count), value.tie_break()));
             counts.truncate(most);
         }
-        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        counts.sort_by_key(|(_, count)| Reverse(*count));
         (counts, truncated)
     }
 }

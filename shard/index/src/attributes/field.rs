@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use omma_common::per_value::{StringDigest, string_digest};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, RangeCondition};
 use roaring::RoaringBitmap;
@@ -10,15 +11,6 @@ use roaring::RoaringBitmap;
 use super::bounds::{Bounds, Float, Scalar, Time};
 use super::ordered::Ordered;
 use super::posting::Posting;
-
-/// Replaces a string: filters only test strings for equality, and the record has the string itself.
-pub(super) type StringDigest = [u8; 16];
-
-pub(super) fn digest(text: &str) -> StringDigest {
-    let mut short = [0; 16];
-    short.copy_from_slice(&blake3::hash(text.as_bytes()).as_bytes()[..16]);
-    short
-}
 
 /// All values of one attribute.
 #[derive(Clone, Default)]
@@ -39,9 +31,9 @@ impl Field {
         self.present.insert(row);
         match &value.kind {
             None => {}
-            Some(Kind::StringValue(text)) => self.strings.entry(digest(text)).or_default().insert(row),
+            Some(Kind::StringValue(text)) => self.strings.entry(string_digest(text)).or_default().insert(row),
             Some(Kind::StringListValue(list)) => {
-                list.values.iter().for_each(|text| self.strings.entry(digest(text)).or_default().insert(row));
+                list.values.iter().for_each(|text| self.strings.entry(string_digest(text)).or_default().insert(row));
             }
             Some(Kind::BoolValue(false)) => self.falses.insert(row),
             Some(Kind::BoolValue(true)) => self.trues.insert(row),
@@ -58,7 +50,9 @@ impl Field {
     /// The rows with an equal value. `rows`: greater than any row, also below.
     pub(super) fn equal_to(&self, value: &AttributeValue, rows: usize) -> RoaringBitmap {
         match &value.kind {
-            Some(Kind::StringValue(text)) => self.strings.get(&digest(text)).map(Posting::to_rows).unwrap_or_default(),
+            Some(Kind::StringValue(text)) => {
+                self.strings.get(&string_digest(text)).map(Posting::to_rows).unwrap_or_default()
+            }
             Some(Kind::BoolValue(false)) => self.falses.to_rows(),
             Some(Kind::BoolValue(true)) => self.trues.to_rows(),
             _ => Scalar::of(value).map(|s| self.between(&Bounds::equal_to(s), rows)).unwrap_or_default(),

@@ -43,7 +43,7 @@ use keys::Keys;
 pub use compact::compact;
 pub use counts::CountedValue;
 pub use matches::matches;
-pub use order::{INSERTION, Inserted, Order, SortKey};
+pub use order::{INSERTION, Inserted, Order, PageOptions, SortKey};
 pub use selection::Selection;
 pub use stored::export;
 

@@ -1,6 +1,7 @@
 //! Sorted values with their rows. A range of values is one slice.
 
 use std::cmp::Ordering;
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering as MemoryOrdering};
 
 use roaring::RoaringBitmap;
@@ -85,26 +86,21 @@ impl<T: Ord + Copy> Ordered<T> {
         self.old.iter().chain(&self.recent).copied()
     }
 
-    /// Wanted rows behind `after`, sorted by `sort_key`, which must rise with values and rows (or fall if
-    /// `descending`): up to `count` of the long list, then up to `count` of the short one.
-    pub(super) fn page<K: Ord>(
+    /// Calls `each` with the values and rows of the long list, then with those of the short one. Each list is visited in order, from its
+    /// first value that is not `skipped` until `each` breaks.
+    pub(super) fn visit(
         &self,
         descending: bool,
-        after: Option<&K>,
-        count: usize,
-        sort_key: impl Fn(T, u32) -> K,
-        wanted: impl Fn(u32) -> bool,
-    ) -> Vec<(K, u32)> {
-        let with_key = |(value, row): &(T, u32)| (sort_key(*value, *row), *row);
-        let is_behind = |entry: &(T, u32)| after.is_none_or(|after| with_key(entry).0 > *after);
-        let next = |entries: &mut dyn Iterator<Item = &(T, u32)>| -> Vec<(K, u32)> {
-            entries.filter(|(_, row)| wanted(*row)).take(count).map(with_key).collect()
-        };
-        let page = |entries: &[(T, u32)]| match descending {
-            true => next(&mut entries[..entries.partition_point(is_behind)].iter().rev()),
-            false => next(&mut entries[entries.partition_point(|entry| !is_behind(entry))..].iter()),
-        };
-        [&self.old, &self.recent].into_iter().flat_map(|entries| page(entries)).collect()
+        skipped: impl Fn(T) -> bool,
+        mut each: impl FnMut(T, u32) -> ControlFlow<()>,
+    ) {
+        for entries in [&self.old, &self.recent] {
+            let each = |(value, row): &(T, u32)| each(*value, *row);
+            let _ = match descending {
+                true => entries[..entries.partition_point(|entry| !skipped(entry.0))].iter().rev().try_for_each(each),
+                false => entries[entries.partition_point(|entry| skipped(entry.0))..].iter().try_for_each(each),
+            };
+        }
     }
 
     /// All values with their rows, sorted.

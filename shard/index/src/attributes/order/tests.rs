@@ -1,0 +1,125 @@
+use std::collections::BTreeMap;
+
+use omma_proto::v1::AttributeValue;
+use omma_proto::v1::attribute_value::Kind;
+use proptest::prelude::*;
+
+use super::*;
+
+fn values() -> impl Strategy<Value = Kind> {
+    let near = (1i64 << 53) - 3..(1 << 53) + 3;
+    prop_oneof![
+        prop_oneof![-3i64..3, near.clone(), Just(i64::MIN), Just(i64::MAX)].prop_map(Kind::IntegerValue),
+        prop_oneof![Just(-0.0), Just(0.5), -3f64..3.0, near.prop_map(|n| n as f64)].prop_map(Kind::FloatValue),
+        (-2i64..2, 0..2).prop_map(|(seconds, nanos)| Kind::TimestampValue(prost_types::Timestamp { seconds, nanos })),
+        Just(Kind::BoolValue(true)),
+    ]
+}
+
+fn options(after: &[u8], count: usize) -> PageOptions<'_> {
+    PageOptions { filter: None, is_wanted: &|_| true, after, count }
+}
+
+proptest! {
+    /// Each page comes from the other of two indexes, whose records are in opposite orders.
+    #[test]
+    fn pages_together_are_the_list_sorted_by_value_and_id(
+        kinds in prop::collection::vec(values(), 0..60), gone in prop::collection::vec(0usize..60, 0..9),
+        descending: bool, count in 1usize..9,
+    ) {
+        let value = |i: usize| AttributeValue { kind: Some(kinds[i].clone()) };
+        let index = |images: &mut dyn Iterator<Item = usize>| {
+            let mut index = AttributeIndex::default();
+            for (key, i) in (1..).zip(images) {
+                let attributes = BTreeMap::from([("a".to_owned(), value(i))]);
+                index.insert_image(key, &i.to_string(), Inserted::default(), &attributes);
+                if gone.contains(&i) {
+                    index.remove(key);
+                }
+            }
+            index
+        };
+        let indexes = [index(&mut (0..kinds.len())), index(&mut (0..kinds.len()).rev())];
+        let living = (0..kinds.len()).filter(|i| !gone.contains(i));
+        let mut all: Vec<_> = living.filter_map(|i| Some((sortable(Scalar::of(&value(i))?), i.to_string()))).collect();
+        all.sort_by(|a, b| if descending { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) }.then(a.1.cmp(&b.1)));
+        let (mut listed, mut after) = (Vec::new(), Vec::new());
+        for index in indexes.iter().cycle() {
+            let page = index.page(Order { attribute: "a", descending }, options(&after, count));
+            prop_assert!(page.len() <= count);
+            let Some((last, _)) = page.last() else { break };
+            after.clone_from(last);
+            listed.extend(page.into_iter().map(|(sort_key, _)| sort_key[VALUE_BYTES..].to_vec()));
+        }
+        prop_assert_eq!(listed, all.into_iter().map(|(_, id)| id.into_bytes()).collect::<Vec<_>>());
+    }
+}
+
+proptest! {
+    /// Every image is replaced between two pages: it gets a greater key, and stays where it was.
+    #[test]
+    fn images_stay_in_the_order_of_insertion_when_they_are_replaced(
+        times in prop::collection::vec(0i64..5, 1..50), descending: bool, count in 1usize..9,
+    ) {
+        let nothing = BTreeMap::new();
+        let mut index = AttributeIndex::default();
+        let inserted = |i: usize| Inserted { at: times[i], tie_break: (i as u32).wrapping_mul(0x9e37_79b9) >> 1 };
+        let (mut keys, mut next_key) = (Vec::new(), 1);
+        for i in 0..times.len() {
+            index.insert_image(next_key, "", inserted(i), &nothing);
+            keys.push(next_key);
+            next_key += 1;
+        }
+        let mut want: Vec<usize> = (0..times.len()).collect();
+        want.sort_by_key(|i| inserted(*i).as_time());
+        if descending {
+            want.reverse();
+        }
+        let (mut listed, mut after) = (Vec::new(), Vec::new());
+        loop {
+            let page = index.page(Order { attribute: INSERTION, descending }, options(&after, count));
+            let Some((last, _)) = page.last() else { break };
+            after.clone_from(last);
+            listed.extend(page.iter().filter_map(|(_, key)| keys.iter().position(|k| k == key)));
+            for (i, key) in keys.iter_mut().enumerate() {
+                index.insert_image(next_key, "", inserted(i), &nothing);
+                index.remove(std::mem::replace(key, next_key));
+                next_key += 1;
+            }
+        }
+        prop_assert_eq!(listed, want);
+    }
+
+    #[test]
+    fn pages_by_id_are_the_sorted_list(ids in prop::collection::btree_set("[ab]{1,6}", 0..60), count in 1usize..9) {
+        let mut index = AttributeIndex::default();
+        let mut shuffled: Vec<&String> = ids.iter().collect();
+        shuffled.sort_by_key(|id| blake3::hash(id.as_bytes()).to_hex());
+        for (key, id) in (1..).zip(&shuffled) {
+            index.insert_image(key, id, Inserted::default(), &BTreeMap::new());
+        }
+        let (mut listed, mut after) = (Vec::new(), Vec::new());
+        loop {
+            let is_wanted = &|id: &str| id.starts_with('a') && !id.ends_with("bb");
+            let page = index.page_by_id(PageOptions { is_wanted, ..options(&after, count) });
+            prop_assert!(page.len() <= count);
+            let Some((last, _)) = page.last() else { break };
+            after.clone_from(last);
+            for (id, key) in page {
+                let id = String::from_utf8(id).unwrap();
+                prop_assert_eq!(shuffled[key as usize - 1], &id);
+                listed.push(id);
+            }
+        }
+        let want = ids.iter().filter(|id| id.starts_with('a') && !id.ends_with("bb")).cloned();
+        prop_assert_eq!(listed, want.collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn integers_and_floats_sort_together() {
+    let all = [Scalar::Integer(3), Scalar::Float(Float(3.5)), Scalar::Integer(4), Scalar::Integer((1 << 53) + 1)];
+    let sorted = all.map(sortable);
+    assert!(sorted.is_sorted(), "{sorted:?}");
+    assert_eq!(sortable(Scalar::Integer(3)), sortable(Scalar::Float(Float(3.0))));
+}
