@@ -1,4 +1,5 @@
-//! Searches: finds the embedding of each query, then searches all groups: each gets one call with all queries.
+//! Searches: finds the embedding of each query, then searches all groups: each gets one call with all queries, and
+//! more for queries that need further rounds.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,8 +17,7 @@ use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
 use crate::scatter::coverage::time_for_groups;
-use crate::scatter::merge::{EncodedQuery, RequestOptions, merge_answers};
-use crate::scatter::preference::with_preferred;
+use crate::scatter::merge::{Answers, EncodedQuery, Merge, RequestOptions};
 
 /// Most queries of one batch that are encoded or fetched at once.
 const PREPARED_AT_ONCE: usize = 16;
@@ -107,15 +107,31 @@ async fn search_groups(
     queries: &[EncodedQuery],
     options: &RequestOptions,
 ) -> Result<Vec<pb::SearchResponse>, ApiError> {
-    let (begun, sent, deadline) = (Instant::now(), with_preferred(queries), reader.context.deadline);
+    let (begun, mut merge) = (Instant::now(), Merge::new(queries, options));
+    loop {
+        let round = merge.next_round();
+        if round.is_empty() {
+            return Ok(merge.into_responses(begun.elapsed()));
+        }
+        merge.add(ask_groups(reader, &round, options).await?)?;
+    }
+}
+
+/// Sends queries to all groups.
+async fn ask_groups(
+    reader: GroupReader<'_>,
+    sent: &[EncodedQuery],
+    options: &RequestOptions,
+) -> Result<Answers<node::SearchGroupResponse>, ApiError> {
+    let deadline = reader.context.deadline;
     let context =
         &reader.context.with_deadline(deadline.within(time_for_groups(deadline.left(), options.allow_partial)));
     let request = node::SearchGroupRequest {
         queries: sent.iter().map(|q| q.embedding.clone()).collect(),
         k: sent.iter().map(EncodedQuery::group_k).collect(),
         include_attributes: options.include_attributes,
-        filters: values_or_empty(&sent, |query| query.filter.clone()),
-        group_by: values_or_empty(&sent, EncodedQuery::group_by),
+        filters: values_or_empty(sent, |query| query.filter.clone()),
+        group_by: values_or_empty(sent, EncodedQuery::group_by),
         accuracy: sent.iter().map(|query| query.accuracy.unwrap_or(1.0)).collect(),
         ..Default::default()
     };
@@ -126,7 +142,7 @@ async fn search_groups(
             *answer = Err(ApiError::new(Reason::Internal, text));
         }
     }
-    merge_answers(queries, options, answers, begun.elapsed())
+    Ok(answers)
 }
 
 /// One value per query; empty if no query has one.

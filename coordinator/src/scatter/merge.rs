@@ -1,19 +1,17 @@
 //! What a search asks for, and how the groups' answers are merged.
 
-use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
-use omma_common::per_value::HitsPerValue;
-use omma_common::topk::rank;
-use omma_proto::internal::v1::{GroupHit, GroupHits, GroupHitsBy, SearchGroupResponse};
+use omma_proto::internal::v1::{GroupHit, GroupHitsBy, SearchGroupResponse};
 use omma_proto::v1::{Filter, GroupBy, Hit, SearchResponse, SearchTimings};
 
+use super::best_hits::BestHits;
 use super::coverage::{accept, coverage};
 use super::freshness::Freshness;
-use super::preference::join;
 use crate::metrics::PARTIAL;
 
 /// A query whose embedding is known.
@@ -66,100 +64,72 @@ pub(crate) struct RequestOptions {
 /// The answer of each group, or why there is none.
 pub(crate) type Answers<T> = Vec<(GroupId, Result<T, ApiError>)>;
 
-/// Merges the groups' answers to each query, if there are enough.
-pub(crate) fn merge_answers(
-    queries: &[EncodedQuery],
-    options: &RequestOptions,
-    answers: Answers<SearchGroupResponse>,
-    fan_out: Duration,
-) -> Result<Vec<SearchResponse>, ApiError> {
-    let asked = answers.len();
-    let (mut failures, mut partials) = (Vec::new(), Vec::new());
-    for (group, answer) in answers {
-        match answer {
-            Ok(answer) => partials.push(answer.hits.into_iter()),
-            Err(error) => failures.push((group, error)),
+/// Merges the groups' answers to the queries of one request. A query that limits its hits per value may need several
+/// rounds of answers; all others need one.
+pub(crate) struct Merge<'a> {
+    options: &'a RequestOptions,
+    queries: Vec<(&'a EncodedQuery, BestHits<'a>)>,
+    /// Most groups that were asked in one round.
+    asked: usize,
+    /// The groups that did not answer in some round.
+    failures: Vec<(GroupId, ApiError)>,
+    /// Time that the merge itself has taken.
+    merging: Duration,
+}
+
+impl<'a> Merge<'a> {
+    pub(crate) fn new(queries: &'a [EncodedQuery], options: &'a RequestOptions) -> Self {
+        let queries = queries.iter().map(|query| (query, BestHits::new(query))).collect();
+        Self { options, queries, asked: 0, failures: Vec::new(), merging: Duration::ZERO }
+    }
+
+    /// The queries to send to all groups in the next round; none once all hits are known.
+    pub(crate) fn next_round(&self) -> Vec<EncodedQuery> {
+        self.queries.iter().flat_map(|(_, best)| best.next_queries()).collect()
+    }
+
+    /// Adds the answers to [`Merge::next_round`], if there are enough.
+    pub(crate) fn add(&mut self, answers: Answers<SearchGroupResponse>) -> Result<(), ApiError> {
+        let (begun, asked) = (Instant::now(), answers.len());
+        let (mut failures, mut partials) = (Vec::new(), Vec::new());
+        for (group, answer) in answers {
+            match answer {
+                Ok(answer) => partials.push(answer.hits.into_iter()),
+                Err(error) => failures.push((group, error)),
+            }
         }
+        if self.failures.is_empty() && !failures.is_empty() {
+            PARTIAL.inc();
+        }
+        accept(asked, &failures, self.options.allow_partial)?;
+        self.queries.iter_mut().for_each(|(_, best)| best.add(&mut partials));
+        failures.retain(|(group, _)| self.failures.iter().all(|(known, _)| known != group));
+        self.failures.extend(failures);
+        self.asked = self.asked.max(asked).max(self.failures.len());
+        self.merging += begun.elapsed();
+        Ok(())
     }
-    if !failures.is_empty() {
-        PARTIAL.inc();
-    }
-    accept(asked, &failures, options.allow_partial)?;
-    let coverage = coverage(asked, &failures);
-    let responses = queries.iter().map(|query| {
-        let begun = Instant::now();
-        let partials = partials.iter_mut().filter_map(|partial| {
-            let all = partial.next()?;
-            if query.preferred.is_some() { Some(join(all, partial.next()?)) } else { Some(all) }
+
+    /// The response to each query. `searching` is the time of all rounds, including their merge.
+    pub(crate) fn into_responses(self, searching: Duration) -> Vec<SearchResponse> {
+        let coverage = coverage(self.asked, &self.failures);
+        let responses = self.queries.into_iter().map(|(query, best)| {
+            let hit = |GroupHit { id, score, attributes }| Hit {
+                id,
+                score,
+                attributes: if self.options.include_attributes { attributes } else { BTreeMap::new() },
+            };
+            let hits = best.into_sorted().into_iter().map(hit).collect();
+            let timings = SearchTimings {
+                total: self.options.begun.elapsed().try_into().ok(),
+                encode: Some(query.timings.encode.unwrap_or_default()),
+                fan_out: searching.saturating_sub(self.merging).try_into().ok(),
+                merge: self.merging.try_into().ok(),
+                ..query.timings
+            };
+            let (coverage, unknown_words) = (Some(coverage.clone()), query.unknown_words.clone());
+            SearchResponse { hits, coverage, timings: Some(timings), unknown_words }
         });
-        let mut hits = merge(query, partials);
-        if !options.include_attributes {
-            hits.iter_mut().for_each(|hit| hit.attributes.clear());
-        }
-        let timings = SearchTimings {
-            total: options.begun.elapsed().try_into().ok(),
-            encode: Some(query.timings.encode.unwrap_or_default()),
-            fan_out: fan_out.try_into().ok(),
-            merge: begun.elapsed().try_into().ok(),
-            ..query.timings
-        };
-        let (coverage, unknown_words) = (Some(coverage.clone()), query.unknown_words.clone());
-        SearchResponse { hits, coverage, timings: Some(timings), unknown_words }
-    });
-    Ok(responses.collect())
-}
-
-/// The best hits over all groups: by score, then by id.
-fn merge(query: &EncodedQuery, partials: impl IntoIterator<Item = GroupHits>) -> Vec<Hit> {
-    let mut hits: Vec<_> = partials.into_iter().flat_map(|partial| partial.hits).collect();
-    hits.retain(|hit| query.min_score.is_none_or(|least| hit.score >= least) && !query.without.contains(&hit.id));
-    if let Some(by) = &query.by {
-        let mut values = HitsPerValue::new(by.max_hits as usize);
-        hits.sort_unstable_by(by_rank);
-        hits.retain(|hit| values.keeps(hit.attributes.get(&by.attribute)));
-    } else if query.k < hits.len() {
-        // Only the best need to be sorted.
-        hits.select_nth_unstable_by(query.k, by_rank);
-        hits.truncate(query.k);
-    }
-    hits.sort_unstable_by(by_rank);
-    hits.truncate(query.k);
-    hits.into_iter().map(|hit| Hit { id: hit.id, score: hit.score, attributes: hit.attributes }).collect()
-}
-
-fn by_rank(a: &GroupHit, b: &GroupHit) -> Ordering {
-    rank(a.score, &a.id, b.score, &b.id)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    fn hit(id: u32, score: f32) -> GroupHit {
-        GroupHit { id: format!("{id:04}"), score, ..Default::default() }
-    }
-
-    proptest! {
-        #[test]
-        fn merged_hits_equal_a_sort_of_all_hits(
-            scores in prop::collection::vec(prop_oneof![-1f32..1.0, Just(0.5)], 0..200),
-            groups in 1usize..6, k in 1usize..30, least in prop::option::of(-1f32..1.0), not in 0u32..200,
-        ) {
-            let all: Vec<_> = (0..).zip(&scores).map(|(i, s)| hit(i, *s)).collect();
-            let own = format!("{not:04}");
-            let wanted = EncodedQuery { k, min_score: least, without: vec![own.clone()], ..EncodedQuery::default() };
-            let partials = (0..groups).map(|g| {
-                // Each group sends its best k + 1, because one of them may be the query's own image.
-                let mut part: Vec<_> = all.iter().enumerate().filter(|(i, _)| i % groups == g).map(|(_, h)| h.clone()).collect();
-                part.sort_by(|a, b| b.score.total_cmp(&a.score).then(a.id.cmp(&b.id)));
-                part.truncate(k + 1);
-                GroupHits { hits: part }
-            });
-            let got: Vec<_> = merge(&wanted, partials).into_iter().map(|h| h.id).collect();
-            let mut want: Vec<_> = all.iter().filter(|h| least.is_none_or(|l| h.score >= l) && h.id != own).collect();
-            want.sort_by(|a, b| b.score.total_cmp(&a.score).then(a.id.cmp(&b.id)));
-            prop_assert_eq!(got, want.iter().take(k).map(|h| h.id.clone()).collect::<Vec<_>>());
-        }
+        responses.collect()
     }
 }

@@ -1,9 +1,10 @@
 //! Reads from many groups: selects replicas, hedges slow calls, handles missing groups, and merges the answers.
 
+mod best_hits;
 pub(crate) mod coverage;
 pub(crate) mod freshness;
 pub(crate) mod hedge;
 pub(crate) mod merge;
-pub(crate) mod preference;
+mod preference;
 pub(crate) mod replica;
 pub(crate) mod retry_budget;

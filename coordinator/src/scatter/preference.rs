@@ -15,23 +15,25 @@ use super::merge::EncodedQuery;
 /// before other things in this colour.
 const OTHERS: f32 = 0.6;
 
-/// All queries. After each one with a preference comes the same query for preferred images only.
-pub(crate) fn with_preferred(queries: &[EncodedQuery]) -> Vec<EncodedQuery> {
-    let both = |query: &EncodedQuery| {
-        let preferred = query.preferred.clone().map(|preferred| {
-            let filter = Some(all_of(query.filter.clone().into_iter().chain([preferred])));
-            EncodedQuery { filter, ..query.clone() }
-        });
-        [Some(query.clone()), preferred]
-    };
-    queries.iter().flat_map(both).flatten().collect()
+/// The query, and if it has a preference, the same query for preferred images only.
+pub(super) fn with_preferred(query: EncodedQuery) -> Vec<EncodedQuery> {
+    let preferred = query.preferred.clone().map(|preferred| {
+        let filter = Some(all_of(query.filter.clone().into_iter().chain([preferred])));
+        EncodedQuery { filter, ..query.clone() }
+    });
+    [query].into_iter().chain(preferred).collect()
+}
+
+/// The score of an image that is not preferred.
+pub(super) fn lowered(score: f32) -> f32 {
+    score - (1.0 - OTHERS) * score.abs()
 }
 
 /// The hits of both searches of a group.
 pub(super) fn join(mut all: GroupHits, preferred: GroupHits) -> GroupHits {
     let ids: HashSet<&str> = preferred.hits.iter().map(|hit| hit.id.as_str()).collect();
     all.hits.retain(|hit| !ids.contains(hit.id.as_str()));
-    all.hits.iter_mut().for_each(|hit| hit.score -= (1.0 - OTHERS) * hit.score.abs());
+    all.hits.iter_mut().for_each(|hit| hit.score = lowered(hit.score));
     all.hits.extend(preferred.hits);
     all
 }
@@ -60,7 +62,7 @@ mod tests {
     fn only_queries_with_a_preference_are_sent_twice() {
         let plain = EncodedQuery { filter: Some(Filter::default()), ..EncodedQuery::default() };
         let query = EncodedQuery { preferred: Some(Filter::default()), ..plain.clone() };
-        let sent = with_preferred(&[plain.clone(), query, plain]);
+        let sent: Vec<_> = [plain.clone(), query, plain].into_iter().flat_map(with_preferred).collect();
         let filters = |query: &EncodedQuery| match query.filter.as_ref().and_then(|f| f.condition.as_ref()) {
             Some(Condition::AllOf(list)) => list.filters.len(),
             _ => 0,

@@ -6,6 +6,7 @@ use omma_proto::internal::v1::{GroupHit, GroupHitsBy};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter, FilterList, InCondition};
 
+use super::colours::COLOURS;
 use super::ranking::ImageQuery;
 use super::state::ImageState;
 use crate::group::state_machine::StateError;
@@ -13,8 +14,9 @@ use omma_index::attributes::matches;
 
 impl ImageState {
     /// As [`ImageState::search_in`], with at most `by.max_hits` hits per value and without the images `by.without`.
-    /// Returns all attributes. Once a value has all its hits, the search is repeated without that value, so that many
-    /// images of one value cannot push out the others.
+    /// Hits with several values do not count towards the limit: see [`HitsPerValue::may_keep`]. Returns all attributes,
+    /// and the colours if the limit is for them. Once a value has all its hits, the search is repeated without that value,
+    /// so that many images of one value cannot push out the others.
     pub fn search_per_value(
         &self,
         uid: u64,
@@ -28,7 +30,7 @@ impl ImageState {
             let is_full = is_in(&by.attribute, &full);
             let rest = (!full.is_empty()).then(|| and_not(filter.cloned(), is_full.clone()));
             let query = ImageQuery { k: asked, filter: rest.as_ref().or(filter), attributes: true, ..*query };
-            let found = self.search_in(uid, &query)?;
+            let found = self.search_with_colours(uid, &query)?;
             let is_all = found.len() < asked;
             // Hits of other values are found again.
             kept.retain(|hit: &GroupHit| matches(&is_full, &hit.attributes));
@@ -36,6 +38,9 @@ impl ImageState {
             let newly_full = apply_limit(&mut kept, by);
             if is_all || kept.len() >= k || newly_full.is_empty() {
                 kept.truncate(k);
+                if by.attribute != COLOURS {
+                    kept.iter_mut().for_each(|hit| drop(hit.attributes.remove(COLOURS)));
+                }
                 return Ok(kept);
             }
             full.extend(newly_full);
@@ -50,7 +55,7 @@ fn apply_limit(hits: &mut Vec<GroupHit>, by: &GroupHitsBy) -> Vec<AttributeValue
     let mut refused = Vec::new();
     hits.retain(|hit| {
         let value = hit.attributes.get(&by.attribute);
-        let keeps = values.keeps(value);
+        let keeps = values.may_keep(value);
         if !keeps {
             refused.extend(values.full_among(value));
         }

@@ -74,6 +74,12 @@ impl ImageState {
     /// scores are computed from the f32 embeddings, so they are the same on every replica. Fails if the group does not
     /// serve all slots of `query`.
     pub fn search_in(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
+        let hits = self.search_with_colours(uid, query)?.into_iter();
+        Ok(hits.map(|hit| GroupHit { attributes: without_colours(hit.attributes), ..hit }).collect())
+    }
+
+    /// As [`ImageState::search_in`], with the colours among the attributes.
+    pub(super) fn search_with_colours(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
         let mut read = self.read(uid, query.slots);
         while let Some(view) = read.attempt()? {
             let (hits, raced) = NearestSearch { view: &view, query }.find()?;
@@ -139,6 +145,10 @@ impl Ranked for ScoredRecord {
 /// Largest difference between two sums of the same products in different order.
 const SUM_TOLERANCE: f32 = 1e-5;
 
+/// Most candidates that a search reads because their scores are equal, or too close for the index to tell apart. Among
+/// more, the index chooses by age, and not by id.
+const MAX_TIED_CANDIDATES: usize = 10_000;
+
 /// One search for the nearest images.
 struct NearestSearch<'a> {
     view: &'a CollectionView<'a>,
@@ -154,19 +164,21 @@ impl NearestSearch<'_> {
             if let Some((best, raced)) = self.rank(count)? {
                 return self.hits(best, raced, removals);
             }
-            count = count.saturating_mul(2).max(16);
+            let more = count.saturating_mul(4).max(16);
+            count = if count < MAX_TIED_CANDIDATES { more.min(MAX_TIED_CANDIDATES) } else { more };
         }
     }
 
     /// Ranks `count` candidates by their stored embeddings. Also returns whether a record was removed meanwhile, so
-    /// that the record that replaced it may be missing. `None` if too many candidates are in slots that are not
-    /// requested, and the index has more.
+    /// that the record that replaced it may be missing. `None` if the index has more candidates and they are needed: too
+    /// many of these are in slots that are not requested, or even the last one may be as good as a hit.
     fn rank(&self, count: usize) -> Result<Option<(Vec<ScoredRecord>, bool)>, StateError> {
         let CollectionView { data, collection, only, .. } = self.view;
         let (mut raced, mut in_other_slots, mut errors_are_bounded) = (false, false, true);
         let mut top = TopK::new(self.query.k);
         let (candidates, selection) = self.candidates(count)?;
         let is_all = candidates.len() < count;
+        let last = candidates.iter().map(|candidate| candidate.score + candidate.error).reduce(f32::min);
         for candidate in candidates {
             // Skips candidates that cannot be among the best. One whose score equals the worst can be, by its id.
             if errors_are_bounded && top.floor().is_some_and(|worst| candidate.score + candidate.error < worst) {
@@ -188,9 +200,11 @@ impl NearestSearch<'_> {
             top.push(ScoredRecord { key, score, record });
         }
         raced |= selection.is_some_and(|selection| collection.attributes.read().has_lost_of(&selection));
-        let best = top.into_sorted();
-        let suffices = !in_other_slots || best.len() >= self.query.k || is_all;
-        Ok(suffices.then_some((best, raced)))
+        let needs_more = match top.floor() {
+            Some(worst) => count < MAX_TIED_CANDIDATES && last.is_some_and(|last| last >= worst),
+            None => in_other_slots,
+        };
+        Ok((is_all || !needs_more).then(|| (top.into_sorted(), raced)))
     }
 
     /// Up to `k` candidates from the index. If the search has a filter, also returns the records that satisfy it.
@@ -247,7 +261,7 @@ impl NearestSearch<'_> {
                     if bytes > MAX_MESSAGE_BYTES {
                         return Err(StateError::TooLarge);
                     }
-                    attributes = without_colours(stored.attributes);
+                    attributes = stored.attributes;
                 }
             }
             hits.push(GroupHit { id: cached.id.clone(), score, attributes });
