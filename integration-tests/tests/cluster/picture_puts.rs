@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use image::{Rgb, RgbImage};
 use omma_integration_tests::admin;
 use omma_integration_tests::client::picture_image;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -50,6 +51,26 @@ async fn pictures_have_thumbnails() -> Result<()> {
         ..Default::default()
     };
     ensure!(client.collections().create_collection(refused).await.is_err());
+    Ok(())
+}
+
+/// Clients do not see the colours among an image's attributes, but can limit hits by them.
+#[tokio::test(flavor = "multi_thread")]
+async fn hits_can_be_limited_by_their_colours() -> Result<()> {
+    let client = Cluster::shared().await?.client()?;
+    client.create("by_colours", None).await?;
+    let [red, blue] = [[220, 0, 0], [0, 0, 220]].map(|rgb| jpeg(&RgbImage::from_pixel(64, 48, Rgb(rgb)), 90));
+    let (red, blue) = (red?, blue?);
+    let images = (0..12).map(|i| picture_image(&format!("{i:02}"), if i < 8 { red.clone() } else { blue.clone() }));
+    client.store("by_colours", images.collect(), PATIENCE).await?;
+    for (attribute, hits, attributes) in [("omma.colours", 2, 1), ("other", 10, 0)] {
+        let group_by = Some(GroupBy { attribute: attribute.to_owned(), max_hits: 1 });
+        let query = Some(Query { target: Some(query::Target::Picture(red.clone())), group_by, ..Default::default() });
+        let request =
+            SearchRequest { collection: "by_colours".into(), query, include_attributes: true, ..Default::default() };
+        let found = client.searches().search(request).await?.into_inner().hits;
+        ensure!(found.len() == hits && found.iter().all(|hit| hit.attributes.len() == attributes), "{found:?}");
+    }
     Ok(())
 }
 

@@ -37,7 +37,7 @@ const RECALL_LOSS: f64 = 0.005;
 /// Images per request. They are in many slots.
 const BATCH: usize = 20;
 
-async fn set_groups(client: &Client, groups: u32) -> Result<()> {
+pub(crate) async fn set_groups(client: &Client, groups: u32) -> Result<()> {
     retrying("SetGroupCount", REST, || {
         let mut client = client.cluster();
         async move { client.set_group_count(SetGroupCountRequest { group_count: groups }).await }
@@ -47,7 +47,7 @@ async fn set_groups(client: &Client, groups: u32) -> Result<()> {
 }
 
 /// Waits until there are `groups` groups with equal shares of the slots, and no slots move.
-async fn shared(cluster: &Cluster, groups: usize) -> Result<()> {
+pub(crate) async fn shared(cluster: &Cluster, groups: usize) -> Result<()> {
     let begin = Instant::now();
     cluster
         .wait_until("shared", REST, async |cluster: &Cluster, status| {
