@@ -9,6 +9,7 @@ use omma_integration_tests::admin;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 
 const GRAPH: &[u8] = include_bytes!("../../../shard/encoder/models/fixtures/external.onnx");
+const PREPROCESSING: &str = r#"{"do_resize": false, "crop_size": 8, "do_normalize": false}"#;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn write_weights(model: &Path, weight: f32) -> Result<()> {
@@ -35,7 +36,7 @@ async fn becomes_ready(cluster: &Cluster, node: usize) -> Result<bool> {
 async fn a_node_with_another_model_is_not_ready_and_says_why() -> Result<()> {
     let model = tempfile::tempdir()?;
     std::fs::write(model.path().join("model.onnx"), GRAPH)?;
-    std::fs::write(model.path().join("preprocessor_config.json"), r#"{"do_resize": false, "crop_size": 8}"#)?;
+    std::fs::write(model.path().join("preprocessor_config.json"), PREPROCESSING)?;
     write_weights(model.path(), 1.0)?;
     let options = ClusterOptions { groups: 1, ..ClusterOptions::named("another_model") };
     let mut cluster = Cluster::start(options.shard_flags(&["--model", &model.path().to_string_lossy()])).await?;
