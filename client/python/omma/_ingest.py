@@ -12,9 +12,11 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 import grpc
+from blake3 import blake3
+from google.protobuf.message import Message
 
 from omma import _pictures, _sources, errors
 from omma._progress import ProgressLine
@@ -25,16 +27,12 @@ from omma._sync._connection import Connection
 from omma._window import Entry, Window
 from omma.results import EFFECTS, Failure, Report
 
-_blake3: Any
-try:
-    from blake3 import blake3 as _blake3
-except ImportError:
-    _blake3 = None
+_Response = TypeVar("_Response", bound=Message)
 
 _LOG = logging.getLogger("omma")
 # Seconds during which failed lookups and broken streams are repeated. The server may restart in the meantime.
 _MAX_OUTAGE = 120.0
-# The same for the first lookup: if there is no server, the caller should soon know.
+# The same for the first call: if there is no server, the caller should soon know.
 _MAX_FIRST_OUTAGE = 2.0
 # Seconds until an outage is logged.
 _QUIET_OUTAGE = 3.0
@@ -44,6 +42,11 @@ _RESPONSE_TIMEOUT = 60.0
 _LOOKUP_TIMEOUT = 40.0
 # Most images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
 _LOOKUP_IMAGES = 250
+
+_CONFLICT = (
+    "the collection has another picture under this id, maybe of another folder: prefix= keeps both, and replace=True "
+    "replaces it"
+)
 
 # Errors that all following images would get, too.
 _FATAL_REASONS = frozenset(
@@ -72,6 +75,7 @@ class Ingest:
         prefix: str,
         attributes: Callable[[str], Mapping[str, Any]] | None,
         replace_attributes: bool,
+        replace: bool = False,
         reencode: bool = False,
         progress: bool | None,
     ) -> None:
@@ -82,6 +86,7 @@ class Ingest:
         self._server = settings.server
         self._source, self._prefix, self._attributes = _sources.open_source(source), prefix, attributes
         self._replace_attributes, self._reencode = replace_attributes, reencode
+        self._may_replace = replace or not self._source.has_made_ids
         self._report = Report(skipped=self._source.skipped)
         self._progress = ProgressLine(self._report, self._source.total, progress)
         # Guards the fields below and the report. Each thread has a condition of its own: if all waited for the same one,
@@ -106,6 +111,10 @@ class Ingest:
         try:
             for thread in threads:
                 thread.start()
+            # The ingest stays with this collection, whatever happens to an alias.
+            request = pb.GetCollectionRequest(name=self._collection)
+            found = self._ask("CollectionService/GetCollection", request, pb.GetCollectionResponse, _MAX_FIRST_OUTAGE)
+            self._collection = found.collection.name
             for item in self._source.items:
                 self._add(item)
                 self._progress.update()
@@ -194,42 +203,48 @@ class Ingest:
     # A second thread looks up which images are stored.
 
     def _look_up_images(self) -> None:
-        is_first = True
         while True:
             with self._lock:
                 self._images_read.wait_for(lambda: self._error or self._window.can_take())
                 if self._error:
                     return
                 entries = self._window.take(_LOOKUP_IMAGES)
-            self._send_changed(entries, _MAX_FIRST_OUTAGE if is_first else _MAX_OUTAGE)
-            is_first = False
+            self._send_changed(entries)
 
-    def _send_changed(self, entries: Sequence[Entry], max_outage: float) -> None:
+    def _send_changed(self, entries: Sequence[Entry]) -> None:
         """Sends the images that are not stored yet. Stored images keep their attributes, unless these are replaced."""
         try:
-            stored_images = self._look_up([entry.request.image.id for entry in entries], max_outage)
+            stored_images = self._look_up([entry.request.image.id for entry in entries])
         except errors.InvalidArgumentError as error:
             if not any(field.field.startswith("ids") for field in error.fields):
                 raise
             if len(entries) > 1:
                 # Halves the lookup until the bad id is alone.
                 middle = len(entries) // 2
-                self._send_changed(entries[:middle], max_outage)
-                return self._send_changed(entries[middle:], max_outage)
+                self._send_changed(entries[:middle])
+                return self._send_changed(entries[middle:])
             with self._lock:
                 self._add_failure(entries[0].request.image.id, error)
                 return self._remove(entries[0])
         unchanged: list[Entry] = []
         changed: list[Entry] = []
+        conflicts: list[Entry] = []
         for entry in entries:
             image, stored = entry.request.image, stored_images.get(entry.request.image.id)
+            is_same = bool(stored and image.picture and blake3(image.picture).digest() == stored.content_digest)
+            if stored and not is_same and not self._may_replace:
+                conflicts.append(entry)
+                continue
             if stored and not entry.replaces_attributes:
                 for name in set(stored.attributes) - set(image.attributes):
                     image.attributes[name].CopyFrom(stored.attributes[name])
-            (unchanged if stored and _is_unchanged(image, stored) else changed).append(entry)
+            has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
+            (unchanged if is_same and has_same_attributes and not image.reencode else changed).append(entry)
         with self._lock:
             self._report.unchanged += len(unchanged)
-            for entry in unchanged:
+            for entry in conflicts:
+                self._add_failure(entry.request.image.id, errors.invalid_argument(_CONFLICT, reason="ID_CONFLICT"))
+            for entry in unchanged + conflicts:
                 self._remove(entry)
             if not self._window.unanswered:
                 self._last_response_at = time.monotonic()
@@ -237,16 +252,19 @@ class Ingest:
                 self._window.send(entry)
             self._work_changed.notify_all()
 
-    def _look_up(self, ids: Sequence[str], max_outage: float) -> Mapping[str, pb.Image]:
-        """Returns the stored images by id. Repeats the call while the server is away."""
+    def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
+        """Returns the stored images by id."""
+        request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
+        response = self._ask("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, _MAX_OUTAGE)
+        return {image.id: image for image in response.images}
+
+    def _ask(self, method: str, request: Message, response_type: type[_Response], max_outage: float) -> _Response:
+        """Repeats a call while the server is away."""
         while True:
-            request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
             try:
-                response = self._connection.call(
-                    "ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, retries=0
-                )
+                response = self._connection.call(method, request, response_type, retries=0)
                 self._outage.end()
-                return {image.id: image for image in response.images}
+                return response
             except errors.OmmaError as error:
                 delay = self._outage.next_delay(error, max_outage)
             self._connection.pause(delay)
@@ -371,12 +389,3 @@ def _may_pass(error: errors.OmmaError) -> bool:
     if error.reason in (errors.CONNECTION_FAILED, "DEADLINE_EXCEEDED"):
         return True
     return error.reason not in _FATAL_REASONS and retry_delay(error) is not None
-
-
-def _is_unchanged(image: pb.NewImage, stored: pb.Image) -> bool:
-    """Whether the same picture and attributes are stored. Without the package blake3 this is always False; the image is then
-    sent, and the server compares it.
-    """
-    if _blake3 is None or image.reencode or not image.picture or dict(image.attributes) != dict(stored.attributes):
-        return False
-    return bool(_blake3(image.picture).digest() == stored.content_digest)

@@ -6,9 +6,11 @@ import os
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
+from omma._folders import UNSUPPORTED, extension, list_folder
 from omma._pictures import Picture
 from omma._values import is_missing
 from omma.errors import invalid_argument, missing_file
@@ -38,23 +40,7 @@ Dicts, tables and datasets need a column `picture`, `image`, `path`, `file`, `fi
 the id; if it is missing, the id is the path or the row number. All other columns become attributes."""
 
 _PICTURE_COLUMNS = ("picture", "image", "embedding", "path", "file", "filename")
-
-# Extensions of the formats that Omma decodes, including raw formats of cameras.
-_SUPPORTED = frozenset(
-    (
-        "jpg jpeg jpe jfif png gif webp bmp tif tiff heic heif hif 3fr arw bay cr2 cr3 crw dcr dcs dng erf fff gpr iiq "
-        "k25 kdc mef mos mrw nef nrw orf pef ptx raf rw2 rwl sr2 srf srw x3f"
-    ).split()
-)
-_UNSUPPORTED = frozenset("avif avifs jxl jp2 j2k jpf jpx psd psb xcf svg svgz tga exr ico".split())
 _TABLES = (".csv", ".tsv", ".json", ".jsonl", ".parquet", ".xlsx")
-# Folders of NAS, sync and system programs, in lower case.
-_SERVICE_FOLDERS = frozenset(
-    (
-        "@eadir|@recycle|@recently-snapshot|@tmp|#recycle|#snapshot|$recycle.bin|recycler|lost+found|"
-        "system volume information"
-    ).split("|")
-)
 
 
 @dataclass(frozen=True)
@@ -80,6 +66,8 @@ class Items:
     """The number of images, if it is known."""
     skipped: int = 0
     """Files that are hidden, or not pictures."""
+    has_made_ids: bool = False
+    """Whether the ids are made of the names of files, which another folder may have, too."""
 
 
 def open_source(source: Any) -> Items:
@@ -93,7 +81,7 @@ def open_source(source: Any) -> Items:
                 f"{path} is a table; read it first, for example with pandas.read_csv, and pass the DataFrame"
             )
         if path.is_file():
-            return Items([Item(path.name, path)], 1)
+            return Items([Item(path.name, path)], 1, has_made_ids=True)
         if "://" in str(source):
             raise invalid_argument(
                 f"{source} is not a folder of this machine; the command `omma index` reads buckets and URLs"
@@ -179,41 +167,23 @@ def _read_dataset(dataset: Any) -> Items:
 
 
 def _read_folder(root: Path) -> Items:
-    """Lists the pictures of a folder and its subfolders. Skips hidden files, and folders of system programs. Follows links,
-    but reads each folder only once.
-    """
-    found, skipped, visited = [], 0, set()
-    for folder, subfolders, files in os.walk(root, followlinks=True):
-        real_path = os.path.realpath(folder)
-        if real_path in visited:
-            subfolders.clear()
-            continue
-        visited.add(real_path)
-        wanted = [name for name in subfolders if not name.startswith(".") and name.lower() not in _SERVICE_FOLDERS]
-        skipped += len(subfolders) - len(wanted)
-        subfolders[:] = sorted(wanted)
-        for name in files:
-            if name.startswith(".") or _extension(name) not in _SUPPORTED | _UNSUPPORTED:
-                skipped += 1
-            else:
-                found.append(os.path.relpath(os.path.join(folder, name), root))
-    if not found:
+    listing = list_folder(root)
+    if not listing.pictures and not listing.unreadable:
         warnings.warn(f"the folder {root} has no pictures", stacklevel=2)
-    found.sort()
-    return Items((_file_to_item(root, name) for name in found), len(found), skipped)
+    failures = [
+        Item(name, None, error=f"it cannot be read: {error.strerror}", reason="FILE_NOT_READABLE")
+        for name, error in listing.unreadable
+    ]
+    items = chain(failures, (_file_to_item(root, name) for name in listing.pictures))
+    return Items(items, len(failures) + len(listing.pictures), listing.skipped, has_made_ids=True)
 
 
 def _file_to_item(root: Path, name: str) -> Item:
-    image_id = name.replace(os.sep, "/")
-    if _extension(name) in _UNSUPPORTED:
-        error = f"{_extension(name).upper()} is not supported"
-        return Item(image_id, None, error=error, reason="UNSUPPORTED_PICTURE")
+    if extension(name) in UNSUPPORTED:
+        return Item(name, None, error=f"{extension(name).upper()} is not supported", reason="UNSUPPORTED_PICTURE")
     path = root / name
-    if path.exists() and not path.is_file():
+    # Unlike the methods of Path, these functions raise nothing for a file that may not be seen.
+    if os.path.exists(path) and not os.path.isfile(path):  # noqa: PTH110, PTH113
         # Reading a pipe could last for ever.
-        return Item(image_id, None, error="it is not a regular file", reason="FILE_NOT_READABLE")
-    return Item(image_id, path)
-
-
-def _extension(name: str) -> str:
-    return name.rpartition(".")[2].lower()
+        return Item(name, None, error="it is not a regular file", reason="FILE_NOT_READABLE")
+    return Item(name, path)

@@ -22,10 +22,12 @@ _TIME = re.compile(r"(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d+))? 
 
 
 def is_missing(value: Any) -> bool:
-    """Whether a value is None, NaN or an empty cell of pandas."""
+    """Whether a value is None, NaN, NaT or an empty cell of pandas."""
     if value is None or type(value).__name__ in ("NaTType", "NAType"):
         return True
-    return isinstance(value, float) and math.isnan(value)
+    # Only NaN and NaT differ from themselves.
+    is_scalar = isinstance(value, float) or (type(value).__module__ == "numpy" and getattr(value, "ndim", None) == 0)
+    return is_scalar and bool(value != value)
 
 
 def check_text(name: str, value: Any) -> str:
@@ -52,7 +54,7 @@ def check_number(name: str, value: Any, maximum: int) -> int:
 def to_proto(name: str, value: Any) -> pb.AttributeValue:
     """Converts a value. Raises InvalidArgumentError for unsupported types."""
     if type(value).__module__ == "numpy":
-        value = value.tolist()
+        value = _from_numpy(value)
     match value:
         case bool():
             return pb.AttributeValue(bool_value=value)
@@ -73,6 +75,19 @@ def to_proto(name: str, value: Any) -> pb.AttributeValue:
             return pb.AttributeValue(string_list_value=pb.StringList(values=texts))
     supported = "texts, finite numbers of 64 bits, booleans, times and lists of texts"
     raise invalid_argument(f"the attribute {name!r} has the value {value!r:.60}; supported are {supported}")
+
+
+def _from_numpy(value: Any) -> Any:
+    """Returns a plain value, or `value` itself if there is none. `tolist` alone makes integers of durations and of times
+    that are too fine or too late for a datetime.
+    """
+    kind = getattr(getattr(value, "dtype", None), "kind", None)
+    if kind not in ("M", "m"):
+        return value.tolist() if kind else value
+    plain = value.tolist()
+    if kind == "M" and value.dtype.name.endswith(("[ns]", "[ps]", "[fs]", "[as]")):
+        plain = value.astype("datetime64[us]").tolist()
+    return plain if isinstance(plain, date) else value
 
 
 def attributes_to_proto(attributes: Mapping[Any, Any]) -> dict[str, pb.AttributeValue]:

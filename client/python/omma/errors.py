@@ -159,6 +159,7 @@ class InvalidArgumentError(OmmaError, ValueError):
     - `PICTURE_TOO_LARGE`: the picture has too many bytes or pixels.
     - `INVALID_EMBEDDING`: the embedding has the wrong dimension, or only zeros.
     - `FILE_NOT_FOUND`, `FILE_NOT_READABLE`: there is no file at the path, or it cannot be read.
+    - `ID_CONFLICT`: `ingest` has kept another picture that has the id of a folder's file.
     """
 
 

@@ -2,11 +2,13 @@
 
 import asyncio
 import itertools
+import os
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +24,7 @@ from omma._proto import api_pb2 as pb
 from omma._session import Session
 from omma._settings import Settings
 from omma._window import Entry, Window
-from tests.drawing import draw
+from tests.drawing import draw, jpeg
 
 
 def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None:
@@ -45,7 +47,6 @@ def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None
 def test_stored_pictures_are_only_sent_to_be_encoded_again(
     photos: omma.Collection, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    pytest.importorskip("blake3", reason="without it every picture is sent")
     sent: list[bool] = []
     send = Window.send
 
@@ -60,9 +61,62 @@ def test_stored_pictures_are_only_sent_to_be_encoded_again(
     assert sent[1:] == [True] * 13
 
 
-def test_without_blake3_the_server_tells(photos: omma.Collection, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_ingest, "_blake3", None)
-    assert (photos.ingest(folder).created, photos.ingest(folder).unchanged) == (12, 12)
+def write_pictures(root: Path, pictures: dict[str, int]) -> None:
+    for name, number in pictures.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_bytes(jpeg(draw(number)))
+
+
+def test_another_folder_replaces_nothing_by_itself(photos: omma.Collection, tmp_path: Path) -> None:
+    write_pictures(tmp_path, {"a/logo.jpg": 0, "a/1.jpg": 1, "b/logo.jpg": 0, "b/1.jpg": 2})
+    photos.ingest(tmp_path / "a")
+    for source, unchanged in (("b", 1), ("b/1.jpg", 0)):
+        report = photos.ingest(tmp_path / source)
+        assert (report.replaced, report.unchanged, [f.reason for f in report.failed]) == (0, unchanged, ["ID_CONFLICT"])
+    assert photos.ingest(tmp_path / "b", replace=True).replaced == 1
+
+
+def test_links_and_unreadable_folders(photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = ["f/z/a.jpg", "f/locked/b.jpg", "f/x.lrdata/c.jpg", "private/d.jpg", "disk/e.jpg"]
+    write_pictures(tmp_path, dict.fromkeys(names, 0))
+    for link, target in {"up": "..", "root": "/", "a": "z", "disk": "../disk", "loop": "loop"}.items():
+        (tmp_path / "f" / link).symlink_to(target)
+    scandir = os.scandir
+
+    # Permissions forbid nothing to root.
+    def refuse(folder: Path) -> Any:
+        if folder.name == "locked":
+            raise PermissionError(13, "Permission denied")
+        return scandir(folder)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", refuse)
+        report = photos.ingest(tmp_path / "f")
+    assert [(failure.id, failure.reason) for failure in report.failed] == [("locked/", "FILE_NOT_READABLE")]
+    assert [image.id for image in photos.list()] == ["disk/e.jpg", "z/a.jpg"]
+
+
+def test_an_ingest_stays_with_its_collection(db: omma.Client) -> None:
+    old, new = (db.collection(name, create=True, dimension=1) for name in ("stays-old", "stays-new"))
+    db.set_alias("stays", old.name)
+
+    def source() -> Iterator[tuple[str, list[float]]]:
+        db.set_alias("stays", new.name)
+        yield "a", [1.0]
+
+    db.collection("stays").ingest(source())
+    db.delete_alias("stays")
+    assert (old.count(), new.count()) == (1, 0)
+
+
+def test_times_of_numpy_are_times(photos: omma.Collection) -> None:
+    units = ("D", "h", "s", "ms", "us", "ns")
+    times: dict[str, Any] = {unit: np.datetime64("2020-01-01").astype(f"datetime64[{unit}]") for unit in units}
+    photos.put("a", draw(1), times, never=np.datetime64("NaT", "ns"), nothing=np.float32("nan"))
+    assert photos.get("a").attributes == dict.fromkeys(units, datetime(2020, 1, 1, tzinfo=UTC))
+    for value in (np.timedelta64(5, "ns"), np.datetime64("20000-01-01")):
+        with pytest.raises(errors.InvalidArgumentError):
+            photos.put("b", draw(1), until=value)
 
 
 def test_tables_and_iterables(photos: omma.Collection, folder: Path) -> None:
@@ -249,8 +303,8 @@ class FlakyServer:
     def __init__(self) -> None:
         self.sent: dict[str, list[str]] = {}
 
-    def call(self, *_: Any, **__: Any) -> pb.BatchGetImagesResponse:
-        return pb.BatchGetImagesResponse()
+    def call(self, _method: str, _request: Any, response_type: Any, **_: Any) -> Any:
+        return response_type()
 
     def stream(self, _method: str, requests: Iterator[pb.IngestImagesRequest], _type: Any) -> Iterator[Any]:
         for request in itertools.islice(requests, 50):

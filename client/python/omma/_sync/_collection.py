@@ -84,6 +84,7 @@ class Collection:
         *,
         prefix: str = "",
         attributes: Callable[[str], Mapping[str, Any]] | None = None,
+        replace: bool = False,
         replace_attributes: bool = False,
         reencode: bool = False,
         progress: bool | None = None,
@@ -94,14 +95,15 @@ class Collection:
           attributes)`. See `Source`.
         - `prefix`: prepended to each id, such as `camera-b/`.
         - `attributes`: a function that returns more attributes for an id.
+        - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
+          folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
         - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches go on.
           Pictures whose embedding changes count as replaced.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
 
         Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
-        continues after the server restarts. Run it again at any time: images that are already stored are skipped. With the
-        package `blake3` they are not even sent.
+        continues after the server restarts. Run it again at any time: images that are already stored are skipped.
 
         Raises errors that concern all images, such as a full disk.
         """
@@ -112,6 +114,7 @@ class Collection:
             source,
             prefix=prefix,
             attributes=attributes,
+            replace=replace,
             replace_attributes=replace_attributes,
             reencode=reencode,
             progress=progress,
