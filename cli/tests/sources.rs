@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used)]
 
 mod folders;
+mod model;
+mod owners;
 mod proxies;
 mod reruns;
 #[path = "../../client/tests/support/mod.rs"]

@@ -41,6 +41,9 @@ pub(crate) struct IndexArgs {
     /// Leave out films.
     #[arg(long)]
     pub(super) no_films: bool,
+    /// Longest time that ffmpeg may take for one film. A film also fails if ffmpeg takes a minute for one frame.
+    #[arg(long, value_name = "TIME", default_value = "2h", value_parser = parse_timeout)]
+    pub(super) film_timeout: Duration,
     /// File with attributes of the pictures: a table or JSON Lines, see below.
     #[arg(long, value_name = "FILE")]
     pub(super) attributes: Option<PathBuf>,
@@ -48,18 +51,26 @@ pub(crate) struct IndexArgs {
     /// file are added to those that an image has.
     #[arg(long, requires = "attributes")]
     pub(super) replace_attributes: bool,
-    /// Replace images even if they seem to come from another folder. Without this flag the command asks on a terminal,
-    /// and fails elsewhere.
+    /// Replace images even if they may be another folder's. Without this flag, the command only replaces images that
+    /// earlier runs on this machine have recorded for this folder, and for no other one. It keeps the others, and fails.
     #[arg(long)]
     pub(super) replace: bool,
-    /// Delete images of this folder whose files are now missing or left out, as far as earlier runs on this machine
-    /// recorded them. The command deletes nothing, and fails, if more files are missing than remain; --prune=most
-    /// overrides this. --prune=all also deletes images of other folders. If the folder is empty, nothing is deleted:
-    /// its disk may be missing.
+    /// The path that this folder had in earlier runs. The images of those runs become this folder's.
+    #[arg(long, value_name = "FOLDER")]
+    pub(super) moved_from: Option<PathBuf>,
+    /// Store pictures again whose images have expired. In a collection with an expiry attribute, deleted images count
+    /// as expired, too.
+    #[arg(long)]
+    pub(super) include_expired: bool,
+    /// Delete images of this folder whose files are now missing or left out by a flag, as far as earlier runs on this
+    /// machine recorded them. The command deletes nothing, and fails, if more files are missing than remain;
+    /// --prune=most overrides this. --prune=all also deletes images of other folders. Nothing is deleted of a folder or
+    /// subfolder that has no pictures: its disk may be missing.
     #[arg(long, value_name = "HOW MUCH", num_args = 0..=1, require_equals = true, default_missing_value = "few")]
     pub(super) prune: Option<Prune>,
     /// Keep running until Ctrl-C, and index files that are added to the folder or changed. With --prune, also delete
-    /// the images of deleted files. EVERY is the time between two checks of the folder, 2s if left out.
+    /// the images of deleted files. EVERY is the time between two checks of the folder, 2s if left out. If the
+    /// collection is an alias that is switched, the next check indexes the folder into the new collection.
     #[arg(long, value_name = "EVERY", num_args = 0..=1, require_equals = true, default_missing_value = "2s",
         value_parser = parse_timeout)]
     pub(super) watch: Option<Duration>,
@@ -98,11 +109,11 @@ pub(crate) async fn run(context: &Context, args: IndexArgs) -> Result<(), CliErr
     }
     let (tally, cleaned) = job.index(listing, inputs, trust, &stop).await;
     show(context.output, &job.collection.name, &tally)?;
+    seen.try_again(&tally);
     let failed = tally.failed();
     let result = match (tally.broken, cleaned) {
         (Some(error), _) => Err(error.into()),
-        (None, Ok(())) if failed > 0 && !args.keep_going => Err(CliError::Some(failed)),
-        (None, cleaned) => cleaned,
+        (None, cleaned) => cleaned.and_then(|()| job.result(failed)),
     };
     match (args.watch, result) {
         (Some(every), Ok(()) | Err(CliError::Some(_))) => {

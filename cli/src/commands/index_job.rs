@@ -18,13 +18,14 @@ use super::index_table::{check_types, read_table};
 use crate::exit::{CliError, blocking};
 use crate::indexing::attributes::{AsText, AttributesById, Table};
 use crate::indexing::films::Ffmpeg;
+use crate::indexing::folder_content::FolderContent;
 use crate::indexing::former_ids::FormerIds;
 use crate::indexing::id_conflicts::find_conflict;
+use crate::indexing::ids::frame_of;
 use crate::indexing::index_record::IndexRecord;
 use crate::indexing::left_out::{Examples, LeftOutReason};
-use crate::indexing::missing_images::{self, FolderContent, Prune};
+use crate::indexing::missing_images::{self, Prune};
 use crate::indexing::origin::Origin;
-use crate::indexing::record_folder::take_over;
 use crate::indexing::source::Source;
 use crate::indexing::verify_stored;
 use crate::indexing::{FileSelection, Inputs, Listing, RecordTrust, Settings, Tally, index};
@@ -32,9 +33,9 @@ use crate::output::{Output, note};
 use crate::{progress, text};
 
 pub(super) struct Job<'a> {
-    pub(super) args: &'a IndexArgs,
+    args: &'a IndexArgs,
     omma: Omma,
-    /// The collection, with the number of its images after the last run.
+    /// The collection under its own name: a run stays with it, whatever happens to an alias.
     pub(super) collection: Collection,
     source: Source,
     origin: Origin,
@@ -45,6 +46,8 @@ pub(super) struct Job<'a> {
     may_replace: bool,
     /// The user was told which rows of the table match no picture.
     told_unknown: bool,
+    /// Files were not stored because their images may be another folder's.
+    has_conflicts: bool,
     /// When the work began that the next report is about.
     pub(super) begun: Instant,
 }
@@ -79,74 +82,86 @@ impl<'a> Job<'a> {
         if let Some(path) = args.attributes.clone() {
             table = check_types(&omma, &collection, table, path, &listing.all(), args.replace_attributes).await?;
         }
-        let (made, prefix) = (collection.clone(), selection.prefix.clone());
-        let folder = selection.base.clone().or_else(|| source.folder());
-        let open = move || {
-            let mut record = IndexRecord::open(&made, folder.as_deref(), &prefix);
-            let before = take_over(&mut record, &made, &prefix, &listing.files);
-            (record, before, listing)
+        let record = open_record(&collection, &source, &selection).await?;
+        // A URL names the same picture everywhere.
+        let (may_replace, told_unknown) = (args.replace || matches!(source, Source::Urls(..)), false);
+        let mut job = Self {
+            args,
+            omma,
+            collection,
+            source,
+            origin,
+            selection,
+            record,
+            table,
+            may_replace,
+            told_unknown,
+            has_conflicts: false,
+            begun,
         };
-        let (record, before, listing) = blocking("reading the list of indexed files", open).await?;
-        if let Some(before) = before {
-            note(format!("omma: this folder was {} in earlier runs", before.display()));
-        }
-        let trust = match record.is_current(&collection.digest) {
-            _ if args.check_all || args.reencode => RecordTrust::Nothing,
-            true => RecordTrust::Stored,
-            false => RecordTrust::Digests,
-        };
-        let (may_replace, told_unknown) = (args.replace, false);
-        let mut job =
-            Self { args, omma, collection, source, origin, selection, record, table, may_replace, told_unknown, begun };
+        job.record.begin(&job.omma, &job.collection).await?;
         job.check(&listing).await?;
+        let trust = match job.record.is_current(&job.collection.digest) {
+            _ if args.check_all || args.reencode => RecordTrust::Nothing,
+            true if !args.include_expired => RecordTrust::Stored,
+            _ => RecordTrust::Digests,
+        };
         Ok((job, listing, trust))
     }
 
-    /// Warns if nothing is known of earlier runs. Fails if images of another folder would be replaced and the user does
-    /// not agree.
+    /// Prepares a round of `--watch`. Returns whether the name on the command line stands for another collection now.
+    /// The ids stay the same there.
+    pub(super) async fn follow(&mut self) -> Result<bool, CliError> {
+        let collection = self.omma.get_collection(&self.args.within.collection).await?;
+        let is_other = (collection.uid, collection.create_time) != (self.collection.uid, self.collection.create_time);
+        if is_other {
+            self.record = open_record(&collection, &self.source, &self.selection).await?;
+            // An answer to the question was about the images of the old collection.
+            self.may_replace = self.args.replace;
+            note(format!("omma: {} is now the collection {}", self.args.within.collection, collection.name));
+        }
+        self.collection = collection;
+        Ok(is_other)
+    }
+
+    /// Before the first run over a folder: fails if its ids seem to be another folder's and the user does not agree to
+    /// replace those images.
     async fn check(&mut self, listing: &Listing) -> Result<(), CliError> {
-        if self.collection.image_count == 0 {
+        if self.collection.image_count == 0 || !self.record.indexed.is_empty() {
             return Ok(());
         }
-        if self.args.prune.is_some_and(|prune| prune != Prune::All) && self.record.indexed.is_empty() {
+        if self.args.prune.is_some_and(|prune| prune != Prune::All) {
             note(
                 "omma: this machine has no record of earlier runs over this folder, so --prune finds no missing files\n\
                  omma: --prune=all deletes all images (with --prefix: those with this prefix) that are not in this \
                  folder",
             );
         }
-        if let Some(why) = self.conflict(&listing.inputs()).await? {
-            let asked = Instant::now();
-            if !agrees_to_replace(&why).await? {
-                return Err(self.refuse_to_replace(&why));
-            }
-            // Waiting for an answer is no work.
-            self.begun += asked.elapsed();
-            self.may_replace = true;
+        if self.may_replace {
+            return Ok(());
         }
+        let name = &self.collection.name;
+        let Some(id) = find_conflict(&self.omma, name, &listing.files, &self.origin).await? else { return Ok(()) };
+        let why = format!("{name} has other pictures with the same ids, such as {id}: they may be from another folder");
+        let asked = Instant::now();
+        if !agrees_to_replace(&why).await? {
+            let folder = self.source.folder();
+            let own = folder.as_deref().and_then(Path::file_name).map_or("another".into(), |own| own.to_string_lossy());
+            return Err(CliError::Failed(format!(
+                "{why}. Nothing was sent. Use \"--prefix {own}/\" to keep both, --replace to replace them, or \
+                 --moved-from if this folder had another path"
+            )));
+        }
+        // Waiting for an answer is no work.
+        self.begun += asked.elapsed();
+        self.may_replace = true;
         Ok(())
     }
 
-    /// Fails if files that were added to the folder or changed would replace images of another folder.
-    pub(super) async fn check_new(&self, inputs: &Inputs) -> Result<(), CliError> {
-        self.conflict(inputs).await?.map_or(Ok(()), |why| Err(self.refuse_to_replace(&why)))
-    }
-
-    /// Explains that these files would replace images of another folder, if that is so and the user has not agreed.
-    async fn conflict(&self, inputs: &Inputs) -> Result<Option<String>, CliError> {
-        // A URL names the same picture everywhere.
-        if self.may_replace || matches!(self.source, Source::Urls(..)) {
-            return Ok(None);
-        }
-        Ok(find_conflict(&self.omma, &self.collection.name, inputs, &self.record, &self.origin).await?)
-    }
-
-    fn refuse_to_replace(&self, why: &str) -> CliError {
-        let folder = self.source.folder();
-        let own = folder.as_deref().and_then(Path::file_name).map_or("another".into(), |name| name.to_string_lossy());
-        CliError::Failed(format!(
-            "{why}. Nothing was sent. Use \"--prefix {own}/\" to keep both, or --replace to replace them"
-        ))
+    /// The result of the command if so many files have failed. `--keep-going` does not hide that the user must decide
+    /// whose images these are.
+    pub(super) fn result(&self, failed: usize) -> Result<(), CliError> {
+        if self.has_conflicts || (failed > 0 && !self.args.keep_going) { Err(CliError::Some(failed)) } else { Ok(()) }
     }
 
     pub(super) async fn list(&self) -> Result<Listing, CliError> {
@@ -162,11 +177,15 @@ impl<'a> Job<'a> {
         trust: RecordTrust,
         stop: &Shutdown,
     ) -> (Tally, Result<(), CliError>) {
+        if let Err(error) = self.record.begin(&self.omma, &self.collection).await {
+            return (Tally { broken: Some(error), ..Tally::default() }, Ok(()));
+        }
         let has_all = self.source.is_whole()
             && listing.scope.is_empty()
             && (inputs.files.len(), inputs.films.len()) == (listing.files.len(), listing.films.len());
-        let mut folder_content = FolderContent::of(&listing, &self.selection.prefix, &self.record);
-        let ffmpeg = if listing.films.is_empty() { None } else { Ffmpeg::find().await };
+        let keeps_times = matches!(self.origin, Origin::Disk);
+        let mut folder_content = FolderContent::of(&listing, &self.selection.prefix, &self.record, keeps_times);
+        let ffmpeg = if listing.films.is_empty() { None } else { Ffmpeg::find(self.args.film_timeout).await };
         let (given, unmatched) = self.given(&listing);
         if ffmpeg.is_none() {
             let films = std::mem::take(&mut inputs.films);
@@ -182,6 +201,8 @@ impl<'a> Job<'a> {
             given: &given,
             replace_attributes: self.args.replace_attributes,
             reencode: self.args.reencode,
+            replace: self.may_replace,
+            include_expired: self.args.include_expired,
             record: &self.record,
             trust,
             origin: &self.origin,
@@ -193,7 +214,6 @@ impl<'a> Job<'a> {
         let name = &self.collection.name;
         let mut tally = index(&self.omma, name, inputs, &settings, &bar, stop.clone().begun()).await;
         bar.finish_and_clear();
-        folder_content.add_frames(&tally, &self.record);
         tally.failures.splice(0..0, listing.failures);
         tally.unreadable.splice(0..0, listing.unreadable);
         tally.total = (listed + tally.unlisted).saturating_sub(tally.left_out.count(LeftOutReason::NoPicture));
@@ -202,8 +222,9 @@ impl<'a> Job<'a> {
         }
         // With --watch, only the first report has the odd values.
         (tally.odd_values, tally.unmatched) = (std::mem::take(&mut self.table.odd), unmatched);
+        self.has_conflicts |= !tally.conflicts.is_empty();
         tally.deleted = self.args.prune.map(|_| 0);
-        let cleaned = self.finish(&mut tally, &folder_content, trust, has_all, stop).await;
+        let cleaned = self.finish(&mut tally, &mut folder_content, trust, has_all, stop).await;
         tally.took = self.begun.elapsed();
         (tally, cleaned)
     }
@@ -213,26 +234,32 @@ impl<'a> Job<'a> {
     async fn finish(
         &mut self,
         tally: &mut Tally,
-        folder_content: &FolderContent,
+        folder_content: &mut FolderContent,
         trust: RecordTrust,
         has_all: bool,
         stop: &Shutdown,
     ) -> Result<(), CliError> {
-        let indexed = std::mem::take(&mut tally.indexed);
-        let unchanged = indexed.is_empty() && trust == RecordTrust::Stored;
-        self.record.take(indexed, &tally.films, &tally.failures);
+        let is_unchanged = trust == RecordTrust::Stored && tally.indexed.is_empty() && tally.unanswered.is_empty();
+        let recorded = self.record.indexed.len();
+        self.record.take(tally);
         let (interrupted, whole) = (tally.interrupted, self.source.is_whole());
         let complete = tally.broken.is_none() && !interrupted;
         let cleaned = tokio::select! {
-            cleaned = self.clean(folder_content, trust, tally), if complete && whole => cleaned,
+            cleaned = self.clean(folder_content, tally), if complete && whole => cleaned,
             () = stop.clone().begun(), if interrupted || (complete && whole) => Err(CliError::Interrupted),
             else => Ok(()),
         };
-        if unchanged && tally.deleted.unwrap_or(0) == 0 {
+        if is_unchanged && self.record.indexed.len() == recorded && tally.deleted.unwrap_or(0) == 0 {
             return cleaned;
         }
+        let is_unstored = folder_content.unstored(&self.record);
+        self.record.retain_replaced(|stamp| is_unstored(stamp) || folder_content.is_changing());
         let was_current = self.record.is_current(&self.collection.digest);
-        let knows_all = has_all && !self.record.indexed.keys().any(|id| folder_content.is_unsure(id));
+        let was_looked_up = |id: &String| {
+            let was_read = frame_of(id).is_none_or(|(film, _)| tally.films.contains_key(film));
+            folder_content.is_missing(id) || (folder_content.has(id) && was_read)
+        };
+        let knows_all = has_all && self.record.indexed.keys().all(was_looked_up);
         let digest = match self.unchanged_digest().await {
             _ if !complete || cleaned.is_err() => None,
             None => self.confirmed_digest(tally.stored(), stop).await,
@@ -265,15 +292,14 @@ impl<'a> Job<'a> {
     }
 
     /// Finds images whose files are gone, and deletes them if `--prune` says so.
-    async fn clean(
-        &mut self,
-        folder_content: &FolderContent,
-        trust: RecordTrust,
-        tally: &mut Tally,
-    ) -> Result<(), CliError> {
+    async fn clean(&mut self, folder_content: &mut FolderContent, tally: &mut Tally) -> Result<(), CliError> {
+        let has_missing = || self.record.indexed.keys().any(|id| folder_content.is_missing(id));
+        if self.args.prune.is_some_and(|prune| prune == Prune::All || has_missing()) {
+            // The first list may be hours old, and misses a file that was moved while it was made.
+            folder_content.add(&self.list().await?);
+        }
         let (omma, name, record) = (&self.omma, &self.collection.name, &mut self.record);
-        tally.missing_images =
-            missing_images::find(omma, name, folder_content, record, trust == RecordTrust::Stored).await?;
+        tally.missing_images = missing_images::find(omma, name, folder_content, record).await?;
         let is_empty = self.collection.image_count + tally.created == 0;
         if let Some(prune) = self.args.prune.filter(|_| !is_empty) {
             let (prefix, missing) = (&self.selection.prefix, &mut tally.missing_images);
@@ -308,6 +334,16 @@ impl<'a> Job<'a> {
         }
         (matched.given, unmatched)
     }
+}
+
+async fn open_record(
+    collection: &Collection,
+    source: &Source,
+    selection: &FileSelection,
+) -> Result<IndexRecord, CliError> {
+    let (made, prefix) = (collection.clone(), selection.prefix.clone());
+    let folder = selection.base.clone().or_else(|| source.folder());
+    blocking("reading the list of indexed files", move || IndexRecord::open(&made, folder.as_deref(), &prefix)).await
 }
 
 /// Asks the user, if there is one, whether images may be replaced. `why` explains what is wrong.

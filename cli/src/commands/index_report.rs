@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::exit::CliError;
 use crate::indexing::left_out::{Examples, LeftOutReason};
+use crate::indexing::missing_images::Doubt;
 use crate::indexing::{Failure, Tally};
 use crate::json;
 use crate::output::Output;
@@ -39,9 +40,10 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
         "films": tally.films.len(),
         "frames": tally.films.values().map(|film| film.frames).sum::<u64>(),
         "gone": tally.missing_images.ids,
-        "kept": tally.missing_images.kept.count,
+        "kept": tally.missing_images.kept_count(),
+        "conflicts": tally.conflicts,
         "deleted": tally.deleted.unwrap_or(0),
-        "old_frames": tally.old_frames.count,
+        "old_frames": tally.old_frames.len(),
         "odd_values": tally.odd_values.count,
         "unmatched": tally.unmatched.count,
         "interrupted": tally.interrupted,
@@ -78,12 +80,17 @@ fn for_people(collection: &str, tally: &Tally) -> String {
     add("new attributes:", &tally.updated, "image", "images", "");
     let frames = count(tally.films.values().map(|film| film.frames).sum(), "frame", "frames");
     add(&format!("films: {frames} of"), &examples(tally.films.keys()), "film", "films", "");
-    add("deleted, because the film was changed:", &tally.old_frames, "frame", "frames", "");
-    let hint = " (--attributes with a later time brings them back)";
-    add("expired, and not stored again:", &tally.expired, "image", "images", hint);
-    let what = format!("still in {collection}, because their folder is there but empty:");
-    let hint = " (is a disk missing? If not, delete the folder)";
-    add(&what, &tally.missing_images.kept, "image", "images", hint);
+    add("deleted, because the film was changed:", &examples(tally.old_frames.iter()), "frame", "frames", "");
+    let hint = " (--include-expired brings them back, and so does --attributes with a later time)";
+    add("expired or deleted, and not stored again:", &tally.expired, "image", "images", hint);
+    let what =
+        format!("not stored, because {collection} has other pictures, maybe of another folder, under their ids:");
+    let hint = " (--prefix keeps both, --replace replaces them; use --moved-from if this folder had another path)";
+    add(&what, &examples(tally.conflicts.iter()), "file", "files", hint);
+    for (doubt, ids) in &tally.missing_images.kept {
+        let (why, hint) = explain(*doubt);
+        add(&format!("still in {collection}, because {why}:"), &examples(ids.iter()), "image", "images", hint);
+    }
     if let Some(deleted @ 1..) = tally.deleted {
         let images = count(deleted, "image", "images");
         lines.push(format!("deleted, because their files are missing or left out: {images}"));
@@ -94,6 +101,21 @@ fn for_people(collection: &str, tally: &Tally) -> String {
     }
     lines.push(summary(collection, tally));
     lines.join("\n")
+}
+
+/// Why images stay although their files are missing, and what deletes them.
+fn explain(doubt: Doubt) -> (&'static str, &'static str) {
+    match doubt {
+        Doubt::EmptyFolder => (
+            "their folder is there but has no pictures",
+            " (is a disk missing? If not, delete the folder or name it in --exclude)",
+        ),
+        Doubt::Renamed => ("their files may have new names that are not stored yet", " (--prune waits for that)"),
+        Doubt::OtherFolder => (
+            "another folder has them, too",
+            " (--prune=all deletes them; use --moved-from if this folder had another path)",
+        ),
+    }
 }
 
 /// A line for each kind of failure.
@@ -147,6 +169,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
         (tally.reencoded, "with new embeddings"),
         (tally.unchanged, "unchanged"),
         (tally.expired.count, "expired"),
+        (tally.conflicts.len() as u64, "in conflict"),
         (tally.failures.len() as u64, "failed"),
         (tally.unreadable.len() as u64, "cannot be read"),
     ];

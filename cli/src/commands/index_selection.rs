@@ -8,7 +8,7 @@ use super::index::IndexArgs;
 use crate::exit::{CliError, blocking};
 use crate::indexing::FileSelection;
 use crate::indexing::left_out::Exclude;
-use crate::indexing::record_folder::{base_folder, former_prefix};
+use crate::indexing::record_folder::{base_folder, former_prefix, take_over};
 use crate::indexing::source::Source;
 use crate::output::note;
 
@@ -19,6 +19,9 @@ pub(super) async fn select(
     collection: &Collection,
     source: &Source,
 ) -> Result<FileSelection, CliError> {
+    if let Some(from) = &args.moved_from {
+        move_records(from, collection, source).await?;
+    }
     let mut prefix = args.prefix.clone().unwrap_or_default();
     if prefix.ends_with(char::is_alphanumeric) {
         note(format!("omma: ids begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"));
@@ -53,4 +56,19 @@ pub(super) async fn select(
     let folder = args.paths.first().map_or(Path::new(""), PathBuf::as_path);
     let exclude = Exclude::new(args.exclude.clone(), folder);
     Ok(FileSelection { prefix, exclude, base, no_films: args.no_films })
+}
+
+/// Gives what is known of the folder `from` to the source.
+async fn move_records(from: &Path, collection: &Collection, source: &Source) -> Result<(), CliError> {
+    let Some(to) = source.folder().filter(|_| source.is_whole()) else {
+        return Err(CliError::Usage(
+            "--moved-from needs a folder, a bucket or a list of URLs, not single files".into(),
+        ));
+    };
+    let (made, former) = (collection.clone(), from.to_owned());
+    let moved = blocking("moving the list of indexed files", move || take_over(&made, &former, &to)).await?;
+    if !moved.map_err(CliError::io("move the list of indexed files"))? {
+        note(format!("omma: this machine has no record of earlier runs over {}", from.display()));
+    }
+    Ok(())
 }

@@ -2,9 +2,10 @@
 //!
 //! It lists the folder again and again. Notifications of the operating system would be quicker, but do not tell what
 //! other machines change on a network drive, are limited to a number of folders, and get lost when many files come at
-//! once. A file is read when two lists in a row show the same size and time: until then it may still be written.
+//! once. A file is read when two lists in a row show the same size and time: until then it may still be written. It
+//! counts as deleted when two lists in a row lack it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
 
 use omma_common::shutdown::Shutdown;
@@ -12,7 +13,7 @@ use tokio::time::sleep;
 
 use super::index_job::Job;
 use super::index_report::show;
-use crate::exit::{CliError, is_unavailable};
+use crate::exit::{CliError, blocking, is_unavailable};
 use crate::indexing::left_out::LeftOutReason;
 use crate::indexing::{Inputs, Listing, PictureFile, RecordTrust, Stamp, Tally, nanos};
 use crate::output::{Output, note};
@@ -30,8 +31,14 @@ pub(super) struct FolderHistory {
     listed: HashMap<String, Stamp>,
     /// Files as they were when they were indexed, or failed.
     done: HashMap<String, Stamp>,
-    /// Files of `done` that were missing in the last list.
-    missing: BTreeSet<String>,
+    /// Ids of files that failed because they could not be opened, or changed while they were read.
+    unavailable: HashSet<String>,
+    /// Ids of files that the last list was the first to lack.
+    just_gone: Vec<String>,
+    /// Folders that the last list had as empty or unreadable. Their images may go when that changes.
+    doubtful: Vec<String>,
+    /// Files may be gone whose images were not looked for yet.
+    has_missing: bool,
     /// Ids of files that were reported as unreadable.
     unreadable: BTreeSet<String>,
 }
@@ -46,11 +53,12 @@ impl FolderHistory {
         }
         self.listed = stamps(&listing.inputs());
         self.done = stamps(inputs);
+        self.doubtful = doubtful(listing);
         self.unreadable = listing.unreadable.iter().map(|file| file.id.clone()).collect();
     }
 
-    /// Compares a list with the earlier ones. Returns what is new or changed, and whether files are gone.
-    fn compare(&mut self, listing: &Listing) -> (Inputs, bool) {
+    /// Compares a list with the earlier ones. Returns what is new or changed.
+    fn compare(&mut self, listing: &mut Listing) -> Inputs {
         let mut inputs = listing.inputs();
         let listed = stamps(&inputs);
         let is_ready = |file: &PictureFile| {
@@ -58,21 +66,46 @@ impl FolderHistory {
         };
         inputs.files.retain(is_ready);
         inputs.films.retain(is_ready);
-        let missing: BTreeSet<String> = self.done.keys().filter(|id| !listed.contains_key(*id)).cloned().collect();
-        let has_missing = !missing.is_empty() && missing == self.missing;
-        (self.listed, self.missing) = (listed, missing);
-        (inputs, has_missing)
+        for id in self.just_gone.iter().filter(|id| !listed.contains_key(*id)) {
+            self.done.remove(id);
+            self.unavailable.remove(id);
+            self.has_missing = true;
+        }
+        self.has_missing |= self.doubtful != doubtful(listing);
+        self.just_gone = self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned().collect();
+        listing.just_gone.clone_from(&self.just_gone);
+        (self.listed, self.doubtful) = (listed, doubtful(listing));
+        inputs
     }
 
-    /// Remembers what was dealt with.
-    fn finish(&mut self, done: HashMap<String, Stamp>, has_missing: bool) {
+    /// Leaves those files out of `inputs` that failed before and still cannot be opened. Their permissions may change
+    /// without their stamps.
+    async fn leave_out_locked(&self, inputs: &mut Inputs) -> Result<(), CliError> {
+        let again: Vec<_> = inputs.files.extract_if(.., |file| self.unavailable.contains(&file.id)).collect();
+        let open = move || again.into_iter().filter(|file| std::fs::File::open(&file.path).is_ok()).collect::<Vec<_>>();
+        inputs.files.extend(blocking("opening files", open).await?);
+        Ok(())
+    }
+
+    /// Remembers the files that a run has dealt with.
+    fn finish(&mut self, done: HashMap<String, Stamp>, tally: &Tally) {
+        self.unavailable.retain(|id| !done.contains_key(id));
         self.done.extend(done);
-        if has_missing {
-            for id in std::mem::take(&mut self.missing) {
-                self.done.remove(&id);
-            }
+        self.try_again(tally);
+        self.has_missing = false;
+    }
+
+    /// Notes the files of a run for which another try may succeed.
+    pub(super) fn try_again(&mut self, tally: &Tally) {
+        for id in &tally.unavailable {
+            self.done.remove(id);
+            self.unavailable.insert(id.clone());
         }
     }
+}
+
+fn doubtful(listing: &Listing) -> Vec<String> {
+    [listing.empty_folders.as_slice(), &listing.unsure].concat()
 }
 
 fn stamps(inputs: &Inputs) -> HashMap<String, Stamp> {
@@ -94,42 +127,29 @@ pub(super) async fn watch(
     loop {
         let next = async {
             sleep(pause).await;
+            job.begun = Instant::now();
+            if job.follow().await? {
+                seen.done.clear();
+            }
             let since = Instant::now();
-            (job.list().await, since)
+            let listing = job.list().await;
+            pause = every.max(since.elapsed() * SHARE);
+            listing
         };
-        let (listing, since) = tokio::select! {
-            next = next => next,
+        let listing = tokio::select! {
+            listing = next => listing,
             () = stop.clone().begun() => break,
         };
-        pause = every.max(since.elapsed() * SHARE);
-        job.begun = since;
-        let mut listing = listing?;
-        // Only the first run lists what is left out. A folder that cannot be read is looked at again.
-        listing.left_out = Default::default();
-        if let Some(failure) = listing.failures.drain(..).next() {
-            report_once(&mut problem, format!("{}: {}", failure.id, failure.reason));
-        }
-        listing.unreadable.retain(|file| seen.unreadable.insert(file.id.clone()));
-        let (inputs, has_missing) = seen.compare(&listing);
-        if inputs.files.is_empty() && inputs.films.is_empty() && !has_missing && listing.unreadable.is_empty() {
-            continue;
-        }
-        let done = stamps(&inputs);
-        let indexing = async {
-            job.check_new(&inputs).await?;
-            let (mut tally, cleaned) = job.index(listing, inputs, RecordTrust::Digests, &stop).await;
-            tally.broken.take().map_or(Ok::<_, CliError>((tally, cleaned)), |error| Err(error.into()))
-        };
-        let (tally, cleaned) = match indexing.await {
+        let outcome = async { round(job, listing?, &mut seen, &mut problem, &stop).await };
+        let (tally, cleaned) = match outcome.await {
+            Ok(Some(indexed)) => indexed,
+            Ok(None) => continue,
             Err(CliError::Client(error)) if is_unavailable(&error) => {
                 report_once(&mut problem, format!("{error}; trying again"));
                 continue;
             }
-            indexed => indexed?,
+            Err(error) => return Err(error),
         };
-        if !tally.interrupted {
-            seen.finish(done, has_missing);
-        }
         created += tally.created;
         replaced += tally.replaced.count;
         deleted += tally.deleted.unwrap_or(0);
@@ -139,6 +159,10 @@ pub(super) async fn watch(
         }
         match cleaned {
             Err(CliError::Failed(refusal)) => report_once(&mut problem, refusal),
+            Err(CliError::Client(error)) if is_unavailable(&error) => {
+                seen.has_missing = true;
+                report_once(&mut problem, format!("{error}; trying again"));
+            }
             cleaned => cleaned?,
         }
     }
@@ -146,7 +170,36 @@ pub(super) async fn watch(
     let (replaced, deleted) = (thousands(replaced), thousands(deleted));
     let failures = if failed > 0 { format!(", {failed} failed") } else { String::new() };
     output.say(format!("Watched for {took}: {added} added, {replaced} replaced, {deleted} deleted{failures}."))?;
-    if failed > 0 && !job.args.keep_going { Err(CliError::Some(failed)) } else { Ok(()) }
+    job.result(failed)
+}
+
+/// Indexes what has changed since the earlier lists; `None` if there is nothing to do. The inner result concerns the
+/// images whose files are gone.
+async fn round(
+    job: &mut Job<'_>,
+    mut listing: Listing,
+    seen: &mut FolderHistory,
+    problem: &mut String,
+    stop: &Shutdown,
+) -> Result<Option<(Tally, Result<(), CliError>)>, CliError> {
+    // Only the first run lists what is left out. A folder that cannot be read is looked at again.
+    listing.left_out = Default::default();
+    if let Some(failure) = listing.failures.drain(..).next() {
+        report_once(problem, format!("{}: {}", failure.id, failure.reason));
+    }
+    listing.unreadable.retain(|file| seen.unreadable.insert(file.id.clone()));
+    let mut inputs = seen.compare(&mut listing);
+    seen.leave_out_locked(&mut inputs).await?;
+    if inputs.files.is_empty() && inputs.films.is_empty() && !seen.has_missing && listing.unreadable.is_empty() {
+        return Ok(None);
+    }
+    let done = stamps(&inputs);
+    let (mut tally, cleaned) = job.index(listing, inputs, RecordTrust::Digests, stop).await;
+    if let Some(error) = tally.broken.take() {
+        return Err(error.into());
+    }
+    seen.finish(done, &tally);
+    Ok(Some((tally, cleaned)))
 }
 
 /// Prints a problem, unless it is the same as the last one.
@@ -159,7 +212,7 @@ fn report_once(last: &mut String, problem: String) {
 
 fn has_news(tally: &Tally) -> bool {
     let missing = &tally.missing_images;
-    let changes = tally.stored() + tally.deleted.unwrap_or(0) + missing.kept.count;
+    let changes = tally.stored() + tally.deleted.unwrap_or(0) + missing.kept_count() as u64;
     tally.interrupted || changes > 0 || tally.failed() > 0 || !missing.ids.is_empty()
 }
 
@@ -176,8 +229,9 @@ mod tests {
     }
 
     fn ready(seen: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
-        let (inputs, has_missing) = seen.compare(&listing(files));
-        seen.finish(stamps(&inputs), has_missing);
+        let inputs = seen.compare(&mut listing(files));
+        let has_missing = seen.has_missing;
+        seen.finish(stamps(&inputs), &Tally::default());
         (inputs.files.into_iter().map(|file| file.id).collect(), has_missing)
     }
 

@@ -174,6 +174,8 @@ async fn ingest(cluster: &Cluster, files: Vec<PictureFile>) -> Result<Tally, Cli
         replace_attributes: false,
         record: &record,
         reencode: false,
+        replace: true,
+        include_expired: false,
         trust: RecordTrust::Nothing,
         origin: &Origin::Disk,
         former: &FormerIds::default(),

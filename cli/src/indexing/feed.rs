@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::pin::pin;
+use std::time::SystemTime;
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use indicatif::ProgressBar;
 use omma_client::proto::{Image, NewImage};
 use omma_client::{ClientError, Omma, ReadOptions, image_from_picture};
@@ -14,11 +15,11 @@ use tokio::task::JoinHandle;
 
 use super::attributes::Attributes;
 use super::ids::file_of;
-use super::indexed_file::{IndexedFile, times};
+use super::indexed_file::IndexedFile;
 use super::left_out::LeftOutReason;
 use super::near_duplicate::is_near_duplicate;
 use super::picture::{Limits, PictureError};
-use super::picture_file::PictureFile;
+use super::picture_file::{PictureFile, nanos};
 use super::plan::{by_id, decide};
 use super::tally::{Failure, Tally, Unreadable};
 use super::{Inputs, RecordTrust, Settings};
@@ -56,6 +57,12 @@ pub(super) struct HashedFile {
     pub(super) own: Attributes,
 }
 
+impl HashedFile {
+    fn indexed(&self) -> IndexedFile {
+        IndexedFile::new(self.file.stamp, self.digest).seen(nanos(SystemTime::now()))
+    }
+}
+
 /// A batch of files whose ids are being looked up.
 struct PendingLookup {
     batch: Vec<HashedFile>,
@@ -67,7 +74,20 @@ struct PendingLookup {
 impl Feed<'_> {
     pub(super) async fn run(&self, inputs: Inputs, sender: mpsc::Sender<NewImage>) -> Result<(), ClientError> {
         let files = futures::stream::iter(inputs.files).map(|file| self.hash(file)).buffered(READERS).map(Ok);
-        let mut looking = pin!(files.chain(self.frames(inputs.films)));
+        // The last pictures do not wait for a slow film.
+        if self.send_all(files, &sender).await? {
+            self.send_all(self.frames(inputs.films), &sender).await?;
+        }
+        Ok(())
+    }
+
+    /// Looks up pictures in batches, and passes on the new ones; `false` if the receiver is gone.
+    async fn send_all(
+        &self,
+        pictures: impl Stream<Item = Result<Option<HashedFile>, ClientError>>,
+        sender: &mpsc::Sender<NewImage>,
+    ) -> Result<bool, ClientError> {
+        let mut looking = pin!(pictures);
         let (mut batch, mut batch_bytes, mut pending) = (Vec::new(), 0, VecDeque::new());
         loop {
             let next = looking.next().await.transpose()?;
@@ -84,12 +104,12 @@ impl Feed<'_> {
                 || pending.front().is_some_and(|first: &PendingLookup| end || first.stored.is_finished())
             {
                 let Some(first) = pending.pop_front() else { break };
-                if !self.send_new(first, &sender).await? {
-                    return Ok(());
+                if !self.send_new(first, sender).await? {
+                    return Ok(false);
                 }
             }
             if end {
-                return Ok(());
+                return Ok(true);
             }
         }
     }
@@ -113,6 +133,12 @@ impl Feed<'_> {
             Ok(stored)
         };
         PendingLookup { batch, former, stored: tokio::spawn(asking) }
+    }
+
+    /// Whether this run may replace or delete the stored image that has this id and digest.
+    pub(super) async fn may_replace(&self, id: &str, digest: &[u8]) -> bool {
+        let Settings { replace, record, .. } = self.settings;
+        *replace || (record.has_digest(id, digest) && !record.other_folder_has(id, digest).await)
     }
 
     /// Whether the given attributes of an image replace all that it has.
@@ -141,7 +167,7 @@ impl Feed<'_> {
     fn decide(
         &self,
         hashed: &HashedFile,
-        former: Option<&String>,
+        former: Option<&str>,
         has_moved: bool,
         stored: &HashMap<String, Image>,
     ) -> Option<Attributes> {
@@ -149,7 +175,9 @@ impl Feed<'_> {
         let given = self.settings.given.get(file_of(id));
         let image = stored.get(id);
         let is_other = image.is_none_or(|image| image.content_digest != digest.as_bytes()) && !self.replaces(id);
-        let former = former.filter(|_| is_other).and_then(|id| self.settings.former.attributes(id, digest, stored));
+        let old = former.and_then(|id| stored.get(id)).filter(|old| old.content_digest == digest.as_bytes());
+        let replaced = || self.settings.record.journal.attributes(digest, former);
+        let former = old.map(|old| old.attributes.clone()).or_else(replaced).filter(|_| is_other);
         // The image's own picture may have gone elsewhere, and taken the attributes along.
         let is_new = former.is_some() || (is_other && has_moved);
         let replace = self.replaces(id) || is_new;
@@ -162,56 +190,61 @@ impl Feed<'_> {
         decide(digest.as_bytes(), image, attributes.as_ref(), replace)
     }
 
+    /// The attributes with which a file is sent. `None` if it is not sent, and the tally records why.
+    async fn plan(
+        &self,
+        hashed: &HashedFile,
+        former: Option<&str>,
+        stored: &HashMap<String, Image>,
+    ) -> Result<Option<Attributes>, ClientError> {
+        let (id, image) = (&hashed.file.id, stored.get(&hashed.file.id));
+        if self.has_expired(id, &hashed.digest, former, stored).await {
+            let mut tally = self.tally.lock();
+            tally.expired.add(id);
+            tally.indexed.push((id.clone(), IndexedFile { is_expired: true, ..hashed.indexed() }));
+            return Ok(None);
+        }
+        let other = image.filter(|image| image.content_digest != hashed.digest.as_bytes());
+        if let Some(other) = other
+            && !self.may_replace(id, &other.content_digest).await
+        {
+            self.tally.lock().conflicts.push(id.clone());
+            return Ok(None);
+        }
+        let attributes = self.decide(hashed, former, self.has_moved(hashed, stored).await?, stored);
+        let mut tally = self.tally.lock();
+        if attributes.is_some() {
+            tally.same_picture.extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
+        } else if self.settings.reencode {
+            tally.to_reencode.insert(id.clone());
+            return Ok(image.map(|image| image.attributes.clone()));
+        } else {
+            tally.indexed.push((id.clone(), hashed.indexed()));
+            tally.unchanged += 1;
+        }
+        Ok(attributes)
+    }
+
     /// Passes on the pictures of a batch that are not stored; `false` if the receiver is gone.
     async fn send_new(&self, pending: PendingLookup, sender: &mpsc::Sender<NewImage>) -> Result<bool, ClientError> {
         let PendingLookup { batch, former, stored } = pending;
         // Only fails while the runtime shuts down.
         let Ok(stored) = stored.await else { return Ok(false) };
-        let stored = by_id(stored?);
-        let mut wanted = Vec::new();
+        let (stored, record) = (by_id(stored?), self.settings.record);
+        let (mut wanted, mut noted, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
         for hashed in batch {
             let id = &hashed.file.id;
-            let former_id = former.get(id).map(String::as_str);
-            if let Some(times) = self.expired(id, &hashed.digest, former_id, &stored) {
-                let indexed = IndexedFile { times, ..IndexedFile::new(hashed.file.stamp, hashed.digest) };
-                let mut tally = self.tally.lock();
-                tally.expired.add(id);
-                tally.indexed.push((hashed.file.id, indexed));
+            let Some(attributes) = self.plan(&hashed, former.get(id).map(String::as_str), &stored).await? else {
                 self.progress.inc(1);
                 continue;
-            }
-            let has_moved = self.has_moved(&hashed, &stored).await?;
-            let image = stored.get(id);
-            let attributes = match self.decide(&hashed, former.get(id), has_moved, &stored) {
-                Some(attributes) => {
-                    match image {
-                        Some(old) if old.content_digest == hashed.digest.as_bytes() => {
-                            self.tally.lock().same_picture.insert(id.clone());
-                        }
-                        Some(old) => self.settings.former.replace(old),
-                        None => {}
-                    }
-                    attributes
-                }
-                None => {
-                    let attributes = image.map(|image| image.attributes.clone()).unwrap_or_default();
-                    if !self.settings.reencode {
-                        let indexed = indexed(&hashed, &attributes);
-                        let mut tally = self.tally.lock();
-                        tally.indexed.push((hashed.file.id, indexed));
-                        tally.unchanged += 1;
-                        self.progress.inc(1);
-                        continue;
-                    }
-                    self.tally.lock().to_reencode.insert(id.clone());
-                    attributes
-                }
             };
+            let old = stored.get(id).filter(|old| old.content_digest != hashed.digest.as_bytes());
+            replaced.extend(record.stamp(id).zip(old.cloned()));
+            noted.push((id.clone(), hashed.indexed()));
             wanted.push((hashed, attributes));
         }
         if !wanted.is_empty() {
-            let noted = wanted.iter().map(|(hashed, attributes)| (&hashed.file.id, indexed(hashed, attributes)));
-            self.settings.record.note(noted).await;
+            record.journal.note(&noted, replaced).await;
         }
         let read = |(hashed, attributes): (HashedFile, Attributes)| async {
             let whole = if hashed.bytes.is_some() { Some(hashed) } else { self.read(hashed.file, None).await };
@@ -230,8 +263,7 @@ impl Feed<'_> {
 
     /// Returns `false` if the receiver is gone.
     async fn send(&self, hashed: HashedFile, attributes: Attributes, sender: &mpsc::Sender<NewImage>) -> bool {
-        let noted = (hashed.file.id.clone(), indexed(&hashed, &attributes));
-        self.tally.lock().indexed.push(noted);
+        self.tally.lock().unanswered.insert(hashed.file.id.clone(), hashed.indexed());
         let picture = hashed.bytes.unwrap_or_default();
         let bytes = picture.len() as u64;
         let reencode = self.settings.reencode;
@@ -286,13 +318,13 @@ impl Feed<'_> {
             (Ok(None), None) => {}
             (Err(PictureError::Unreadable(format)), _) => tally.unreadable.push(Unreadable { id: file.id, format }),
             (Err(PictureError::NoPicture), _) => tally.left_out.add(LeftOutReason::NoPicture, &file.id),
+            (Err(PictureError::Unavailable(reason)), _) => {
+                tally.unavailable.push(file.id.clone());
+                tally.failures.push(Failure { id: file.id, reason });
+            }
             (Err(PictureError::Failed(reason)), _) => tally.failures.push(Failure { id: file.id, reason }),
         }
         self.progress.inc(1);
         None
     }
-}
-
-fn indexed(hashed: &HashedFile, attributes: &Attributes) -> IndexedFile {
-    IndexedFile { times: times(attributes), ..IndexedFile::new(hashed.file.stamp, hashed.digest) }
 }

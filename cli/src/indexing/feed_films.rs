@@ -1,6 +1,7 @@
 //! Frames of films, on their way to the collection.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
 
 use futures::stream::{self, Stream, StreamExt};
 use omma_client::attributes::{float, string};
@@ -49,7 +50,8 @@ impl Feed<'_> {
         })
     }
 
-    /// Starts to decode a film; `None` if the collection has all its frames. `frames`: those that an earlier run has
+    /// Starts to decode a film; `None` if the collection has all its frames, or those of another film under its
+    /// id. `frames`: those that an earlier run has
     /// sent.
     async fn open(
         &self,
@@ -67,12 +69,61 @@ impl Feed<'_> {
             tally.films.insert(file.id, FilmOutcome { frames: count, decoded: None });
             return Ok(None);
         }
-        let copied = self.settings.origin.copy(&file).await;
-        let film = copied.and_then(|copy| {
-            let path = copy.as_deref().unwrap_or(&file.path);
-            Ok((self.settings.ffmpeg.open(path)?, copy))
-        });
-        Ok(Some(OpenFilm { file, film, frames: HashSet::new() }))
+        let copy = match self.settings.origin.copy(&file).await {
+            Ok(copy) => copy,
+            Err(reason) => return Ok(Some(OpenFilm { file, film: Err(reason), frames: HashSet::new() })),
+        };
+        let path = copy.as_deref().unwrap_or(&file.path);
+        let mut foreign = HashMap::new();
+        // In a second pass, the frames are those of the first.
+        if self.again.is_none() {
+            for (id, digest) in self.stored_frames(&file.id).await? {
+                if !self.may_replace(&id, &digest).await {
+                    foreign.insert(id, digest);
+                }
+            }
+        }
+        let film = match self.shows(&file.id, path, foreign).await {
+            Ok(true) => self.settings.ffmpeg.open(path),
+            Ok(false) => {
+                let mut tally = self.tally.lock();
+                tally.unlisted += 1;
+                tally.conflicts.push(file.id);
+                return Ok(None);
+            }
+            Err(reason) => Err(reason),
+        };
+        Ok(Some(OpenFilm { file, film: film.map(|film| (film, copy)), frames: HashSet::new() }))
+    }
+
+    /// Ids and digests of the frames that the collection has under the id of a film.
+    async fn stored_frames(&self, film: &str) -> Result<Vec<(String, Vec<u8>)>, ClientError> {
+        let options = ListOptions { id_prefix: frames_of(film), ..ListOptions::default() };
+        let mut frames = Vec::new();
+        let take = |image: Image| {
+            if frame_of(&image.id).is_some_and(|(of, _)| of == film) {
+                frames.push((image.id, image.content_digest));
+            }
+            true
+        };
+        self.omma.each_image(self.collection, &options, take).await?;
+        Ok(frames)
+    }
+
+    /// Whether the film at `path` has all these frames, which are digests by id. Two films may begin alike, so all of
+    /// them are compared before one frame is sent.
+    async fn shows(&self, id: &str, path: &Path, mut frames: HashMap<String, Vec<u8>>) -> Result<bool, String> {
+        if frames.is_empty() {
+            return Ok(true);
+        }
+        let mut film = self.settings.ffmpeg.open(path)?;
+        while let Some(frame) = film.next().await? {
+            let stored = frames.remove(&id_of_frame(id, frame.second));
+            if stored.is_some_and(|digest| digest != blake3::hash(&frame.jpeg).as_bytes()) {
+                return Ok(false);
+            }
+        }
+        Ok(frames.is_empty())
     }
 
     /// Whether the collection has these frames, with the right attributes, but for those that have expired.
@@ -86,14 +137,15 @@ impl Feed<'_> {
         for frames in frames.chunks(LOOKUP_IMAGES) {
             let ids = frames.iter().map(|(id, _)| id.clone()).collect();
             let stored = by_id(self.omma.batch_get_images(self.collection, ids, &ReadOptions::default()).await?);
-            let is_unchanged = |(id, digest): &(String, blake3::Hash)| {
+            for (id, digest) in frames {
                 let mut attributes = attributes(&file.id, frame_of(id).map_or(0.0, |(_, second)| second));
                 attributes.extend(given.cloned().unwrap_or_default());
-                decide(digest.as_bytes(), stored.get(id), Some(&attributes), self.replaces(id)).is_none()
-                    || self.expired(id, digest, None, &stored).is_some()
-            };
-            if !frames.iter().all(is_unchanged) {
-                return Ok(false);
+                let is_same = decide(digest.as_bytes(), stored.get(id), Some(&attributes), self.replaces(id)).is_none();
+                // Only a frame that the record knows as expired is counted as such.
+                let is_marked = self.settings.record.has_expired(id);
+                if !(if is_marked { self.has_expired(id, digest, None, &stored).await } else { is_same }) {
+                    return Ok(false);
+                }
             }
         }
         Ok(true)
@@ -139,16 +191,15 @@ impl Feed<'_> {
         if self.again.is_some() {
             return Ok(());
         }
-        let options = ListOptions { id_prefix: frames_of(&open.file.id), ..ListOptions::default() };
         let mut old = Vec::new();
-        let take = |image: Image| {
-            old.extend(Some(image.id).filter(|id| !open.frames.contains(id)));
-            true
-        };
-        self.omma.each_image(self.collection, &options, take).await?;
+        for (id, digest) in self.stored_frames(&open.file.id).await? {
+            if !open.frames.contains(&id) && self.may_replace(&id, &digest).await {
+                old.push(id);
+            }
+        }
         for ids in old.chunks(MAX_IDS) {
             self.omma.delete_images(self.collection, ids.to_vec()).await?;
-            ids.iter().for_each(|id| self.tally.lock().old_frames.add(id));
+            self.tally.lock().old_frames.extend_from_slice(ids);
         }
         Ok(())
     }

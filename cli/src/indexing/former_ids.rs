@@ -3,12 +3,10 @@
 
 use std::collections::{HashMap, HashSet};
 
-use omma_client::proto::Image;
 use parking_lot::Mutex;
 
-use super::attributes::Attributes;
+use super::folder_content::FolderContent;
 use super::index_record::IndexRecord;
-use super::missing_images::FolderContent;
 use super::picture_file::PictureFile;
 
 /// Ids whose files are gone or have another picture now.
@@ -27,15 +25,13 @@ struct Changes {
     unsure: HashMap<String, blake3::Hash>,
     /// New places of pictures that other ids had before, by their digest.
     copies: HashMap<blake3::Hash, String>,
-    /// Images that this run has replaced, as they were: digest and attributes.
-    replaced: HashMap<String, (Vec<u8>, Attributes)>,
 }
 
 impl FormerIds {
     /// `files`: all files of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
         let (mut ids, mut changes) = (HashMap::<_, Vec<String>>::new(), Changes::default());
-        for (id, indexed) in record.indexed.iter().filter(|(id, _)| folder_content.is_missing(id)) {
+        for (id, indexed) in record.indexed.iter().filter(|(id, _)| folder_content.lacks(id)) {
             ids.entry(indexed.digest).or_default().push(id.clone());
         }
         let changed = || files.iter().filter(|file| record.digest(file).is_none());
@@ -93,28 +89,6 @@ impl FormerIds {
         let changes = self.changes.lock();
         let ids = ids.iter().filter(|old| !changes.unsure.contains_key(*old));
         ids.max_by_key(|old| (alike(old), std::cmp::Reverse(old.as_str()))).cloned()
-    }
-
-    /// Remembers an image that is about to get another picture.
-    pub(super) fn replace(&self, old: &Image) {
-        let before = (old.content_digest.clone(), old.attributes.clone());
-        // A picture may be sent twice: the first one counts.
-        self.changes.lock().replaced.entry(old.id.clone()).or_insert(before);
-    }
-
-    /// Attributes that the image `id` had together with the picture `digest`. `stored`: images as they were looked up.
-    pub(super) fn attributes(
-        &self,
-        id: &str,
-        digest: &blake3::Hash,
-        stored: &HashMap<String, Image>,
-    ) -> Option<Attributes> {
-        if let Some(image) = stored.get(id).filter(|image| image.content_digest == digest.as_bytes()) {
-            return Some(image.attributes.clone());
-        }
-        let changes = self.changes.lock();
-        let (_, attributes) = changes.replaced.get(id).filter(|(before, _)| before == digest.as_bytes())?;
-        Some(attributes.clone())
     }
 }
 
@@ -176,12 +150,5 @@ mod tests {
         assert!(!ids.has_copy("a.jpg", old.as_bytes()));
         ids.see("old/a.jpg", &old, true);
         assert!(ids.has_copy("a.jpg", old.as_bytes()) && !ids.has_copy("old/a.jpg", old.as_bytes()));
-
-        // Its image may have been replaced before it is looked up.
-        let image = |bytes: &[u8]| Image { id: "a.jpg".into(), content_digest: bytes.into(), ..Image::default() };
-        ids.replace(&image(old.as_bytes()));
-        let stored = [("a.jpg".to_owned(), image(new.as_bytes()))].into();
-        assert_eq!(ids.attributes("a.jpg", &old, &stored), Some(Attributes::new()));
-        assert_eq!(ids.attributes("b.jpg", &old, &stored), None);
     }
 }

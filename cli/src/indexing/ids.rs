@@ -19,6 +19,12 @@ pub(crate) fn id_of(prefix: &str, relative: &Path) -> String {
     id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES)
 }
 
+/// The id of a picture. One that is named like a frame gets a digest, so that it never takes the place of a frame.
+pub(super) fn id_of_picture(prefix: &str, relative: &Path) -> String {
+    let id = id_of(prefix, relative);
+    if frame_of(&id).is_none() { id } else { id_with_digest(prefix, &with_slashes(relative), relative, MAX_ID_BYTES) }
+}
+
 /// The id of a film. Those of its frames have the time in addition.
 pub(super) fn id_of_film(prefix: &str, relative: &Path) -> String {
     id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES - TIME_BYTES)
@@ -39,6 +45,10 @@ fn id_of_text(prefix: &str, path: &str, relative: &Path, most: usize) -> String 
     if relative.to_str().is_some() && id.len() <= most && check_image_id(&id).is_ok() {
         return id;
     }
+    id_with_digest(prefix, path, relative, most)
+}
+
+fn id_with_digest(prefix: &str, path: &str, relative: &Path, most: usize) -> String {
     let digest = blake3::hash(relative.as_os_str().as_encoded_bytes()).to_hex();
     let start = format!("{}{}/", digest_prefix(prefix), &digest[..16]);
     let clean: String = path.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
@@ -57,9 +67,12 @@ pub(super) fn frames_of(film: &str) -> String {
 }
 
 /// The film and the second of a frame's id; `None` for other images.
-pub(super) fn frame_of(id: &str) -> Option<(&str, f64)> {
+pub(crate) fn frame_of(id: &str) -> Option<(&str, f64)> {
     let (film, second) = id.rsplit_once(TIME)?;
-    Some((film, second.parse().ok()?))
+    let (whole, tenths) = second.split_once('.')?;
+    let is_time =
+        tenths.len() == 1 && !whole.is_empty() && whole.bytes().chain(tenths.bytes()).all(|b| b.is_ascii_digit());
+    Some((film, second.parse().ok().filter(|_| is_time)?))
 }
 
 /// The id of an image's file: a film has many frames.
@@ -123,6 +136,10 @@ mod tests {
             (file_of("a#1.jpg"), file_of("a#t=b.jpg"), file_of(&frame)),
             ("a#1.jpg", "a#t=b.jpg", film.as_str())
         );
+        for id in ["a#t=12.0.jpg", "a#t=12", "a#t=1e5", "a#t=-1.0", "a#t=.0", "a#t=inf"] {
+            assert_eq!((frame_of(id), id_of_picture("", Path::new(id)).as_str()), (None, id));
+        }
+        assert!(id_of_picture("", Path::new("a.mp4#t=12.0")).starts_with('~'));
         let long = id_of_film("", Path::new(&"x".repeat(250)));
         assert!(long.starts_with('~') && check_image_id(&id_of_frame(&long, 1_000_000.5)).is_ok());
         assert_eq!(id_of_url("", "https://a.b/c//d.jpg"), "https://a.b/c//d.jpg");

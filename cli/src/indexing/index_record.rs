@@ -4,42 +4,56 @@
 //! The record is a file in the user's cache folder. While the collection's digest shows that no image has changed
 //! since, the record alone decides; else the collection is asked what it has. If the record is missing or damaged, all
 //! files are read again.
+//!
+//! An image belongs to a folder if the folder's record has its id with its digest, and no other folder's record has.
+//! Only such images are replaced or deleted, unless a flag allows more.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use omma_client::proto::Collection;
+use omma_client::{ClientError, Omma, ReadOptions};
+use tokio::sync::OnceCell;
 
-use super::expiry::Expiry;
+use super::feed::LOOKUP_IMAGES;
 use super::ids::frame_of;
 use super::indexed_file::IndexedFile;
+use super::journal::Journal;
 use super::picture_file::{PictureFile, Stamp, nanos};
-use super::tally::{Failure, FilmOutcome};
+use super::plan::by_id;
+use super::record_folder::{images_of_others, record_file};
+use super::tally::Tally;
 use crate::text::hex;
 
 /// First line of the file; another version is ignored. The version must also change with the way pictures are scaled
 /// down, as that changes their digests.
-const HEADER: &str = "omma indexed 1";
-/// Beginning of the lines of films. Older versions ignore them.
+const HEADER: &str = "omma indexed 2";
+/// Beginning of the lines of films.
 const FILM: &str = "film ";
-/// Beginning of the third line, which names the folder. Older versions ignore it.
+/// Beginning of the third line, which has the prefix of the ids.
+pub(super) const PREFIX: &str = "prefix ";
+/// Beginning of the fourth line, which names the folder.
 pub(super) const FOLDER: &str = "folder ";
 
 /// Files that were indexed, by id. Some of them may be gone.
 #[derive(Debug, Default)]
 pub(crate) struct IndexRecord {
-    pub(super) file: Option<PathBuf>,
+    file: Option<PathBuf>,
     /// The folder; empty if there is none.
-    pub(super) folder: PathBuf,
+    folder: PathBuf,
+    prefix: String,
     /// Digest of the collection when all these images were known to be stored; empty if unknown.
-    pub(super) collection_digest: Vec<u8>,
+    collection_digest: Vec<u8>,
     pub(crate) indexed: HashMap<String, IndexedFile>,
-    /// When images of the collection expire.
-    pub(super) expiry: Expiry,
+    /// The collection's attribute that says when images expire; empty if they never do.
+    pub(super) expiry_attribute: String,
     /// Films that were decoded, each with its number of frames.
     films: HashMap<String, (Stamp, u64)>,
+    pub(super) journal: Journal,
+    /// Ids and digests in the records of other folders. They are only read when they are needed.
+    others: OnceCell<HashSet<(String, blake3::Hash)>>,
 }
 
 pub(super) type FramesByFilm = HashMap<String, Vec<(String, blake3::Hash)>>;
@@ -49,14 +63,26 @@ impl IndexRecord {
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
         let file = folder.and_then(|folder| record_file(collection, folder, prefix));
         let text = file.as_ref().and_then(|file| std::fs::read_to_string(file).ok());
-        let mut record = text.as_deref().and_then(parse).unwrap_or_default();
-        // The images that a killed run has sent.
-        if let Some(sent) = file.as_deref().and_then(|file| std::fs::read_to_string(journal(file)).ok()) {
-            record.collection_digest.clear();
-            record.indexed.extend(sent.lines().filter_map(IndexedFile::parse));
+        let record = text.as_deref().and_then(parse).unwrap_or_default();
+        let (folder, journal) = (folder.unwrap_or(Path::new("")).to_owned(), Journal::open(file.as_deref()));
+        Self { file, folder, prefix: prefix.to_owned(), journal, ..record }
+    }
+
+    /// Prepares a run. Asks the collection which of the images that an interrupted run has sent are stored.
+    pub(crate) async fn begin(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
+        (self.expiry_attribute, self.others) = (collection.expiry_attribute.clone(), OnceCell::new());
+        for sent in self.journal.unanswered.chunks(LOOKUP_IMAGES) {
+            let ids: HashSet<String> = sent.iter().map(|(id, _)| id.clone()).collect();
+            let ids = ids.into_iter().collect();
+            let stored = by_id(omma.batch_get_images(&collection.name, ids, &ReadOptions::default()).await?);
+            let is_stored = |(id, file): &&(String, IndexedFile)| {
+                stored.get(id).is_some_and(|image| image.content_digest == file.digest.as_bytes())
+            };
+            self.indexed.extend(sent.iter().filter(is_stored).cloned());
+            self.collection_digest.clear();
         }
-        let folder = folder.unwrap_or(Path::new("")).to_owned();
-        Self { file, folder, expiry: Expiry::of(collection), ..record }
+        self.journal.unanswered.clear();
+        Ok(())
     }
 
     /// The nearest folder at or above `folder` that has a record. Its pictures may be those of `folder`, too.
@@ -70,18 +96,15 @@ impl IndexRecord {
         !now.is_empty() && self.collection_digest == now
     }
 
-    /// Notes images that are about to be sent. If this run is killed, the next one knows them: it need not read their
-    /// files again, and may delete them if their files are gone.
-    pub(super) async fn note<'a>(&self, images: impl Iterator<Item = (&'a String, IndexedFile)>) {
-        let Some(file) = self.file.as_deref().map(journal) else { return };
-        let now = nanos(SystemTime::now());
-        let text: String = images.map(|(id, indexed)| indexed.seen(now).print(id)).collect();
-        let append = move || {
-            std::fs::create_dir_all(file.parent().unwrap_or(Path::new(".")))?;
-            std::fs::OpenOptions::new().create(true).append(true).open(file)?.write_all(text.as_bytes())
+    /// Whether another folder of this machine had this picture under this id.
+    pub(super) async fn other_folder_has(&self, id: &str, digest: &[u8]) -> bool {
+        let (Some(own), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else { return false };
+        let read = || {
+            let (own, prefix) = (own.clone(), self.prefix.clone());
+            tokio::task::spawn_blocking(move || images_of_others(&own, &prefix))
         };
-        // If this fails, so will `write`, which is reported.
-        let _ = tokio::task::spawn_blocking(append).await;
+        // Reading only fails while the runtime shuts down.
+        self.others.get_or_try_init(read).await.map_or(true, |others| others.contains(&(id.to_owned(), digest)))
     }
 
     /// Frames of all films that were indexed completely.
@@ -103,6 +126,11 @@ impl IndexRecord {
         film.stamp.modified != 0 && self.films.get(&film.id).is_some_and(|(stamp, _)| *stamp == film.stamp)
     }
 
+    /// Size and time of a picture or film when it was indexed.
+    pub(super) fn stamp(&self, id: &str) -> Option<Stamp> {
+        self.indexed.get(id).map(|file| file.stamp).or_else(|| self.films.get(id).map(|(stamp, _)| *stamp))
+    }
+
     /// Digest of a file, if the file has not changed since it was recorded.
     pub(super) fn digest(&self, file: &PictureFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
@@ -116,25 +144,44 @@ impl IndexRecord {
 
     /// Whether an image has expired, as far as is known.
     pub(super) fn has_expired(&self, id: &str) -> bool {
-        self.indexed.get(id).is_some_and(|image| self.expiry.includes(image, 0))
+        !self.expiry_attribute.is_empty() && self.indexed.get(id).is_some_and(|file| file.is_expired)
     }
 
-    /// Adds the files that a run has read, except failed ones: the collection may have an earlier version of them.
-    pub(crate) fn take(
-        &mut self,
-        indexed: Vec<(String, IndexedFile)>,
-        films: &BTreeMap<String, FilmOutcome>,
-        failed: &[Failure],
-    ) {
-        let failed: HashSet<&str> = failed.iter().map(|failure| failure.id.as_str()).collect();
-        let stored = indexed.into_iter().filter(|(id, _)| !failed.contains(id.as_str()));
+    /// Takes over what a run has found out.
+    pub(crate) fn take(&mut self, tally: &mut Tally) {
+        self.forget(tally.old_frames.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
-        self.indexed.extend(stored.map(|(id, indexed)| (id, indexed.seen(now))));
-        // Frames of earlier versions were deleted.
-        let decoded = |id: &str| films.get(frame_of(id)?.0)?.decoded;
-        self.indexed.retain(|id, frame| decoded(id).is_none_or(|film| film == frame.stamp));
-        let decoded = films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
+        self.indexed.extend(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
+        self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
+        // The next run tries them again, whatever their stamps say.
+        for failure in &tally.failures {
+            self.indexed.entry(failure.id.clone()).and_modify(|file| file.is_recent = true);
+        }
+        let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
         self.films.extend(decoded);
+    }
+
+    /// Takes over the files of the record that this folder had under another path, and deletes that record. Blocks.
+    pub(super) fn merge(&mut self, mut former: Self) -> std::io::Result<()> {
+        former.indexed.extend(self.indexed.drain());
+        former.films.extend(self.films.drain());
+        (self.indexed, self.films) = (former.indexed, former.films);
+        self.journal.unanswered.append(&mut former.journal.unanswered);
+        self.write(Vec::new())?;
+        former.file.iter().chain(&former.journal.file).try_for_each(|file| replace(file, ""))
+    }
+
+    /// Forgets the attributes of replaced images, except those for whose files' stamps `is_needed` holds.
+    pub(crate) fn retain_replaced(&mut self, is_needed: impl Fn(Stamp) -> bool) {
+        self.journal.retain_replaced(is_needed);
+    }
+
+    /// Notes that both a file and its image are gone. If the file may return, it must still count as expired then.
+    pub(super) fn lose(&mut self, id: &String, may_return: bool) {
+        match self.indexed.get_mut(id) {
+            Some(file) if may_return && !self.expiry_attribute.is_empty() => file.is_expired = true,
+            _ => self.forget([id]),
+        }
     }
 
     /// Removes images that no longer exist or belong to another folder.
@@ -152,23 +199,15 @@ impl IndexRecord {
     /// files, else empty.
     pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
-        let Some(file) = &self.file else { return Ok(()) };
-        let folder = file.parent().unwrap_or(Path::new("."));
-        std::fs::create_dir_all(folder)?;
-        // Replaced atomically: a concurrent run never reads half a file.
-        let mut temporary = tempfile::NamedTempFile::new_in(folder)?;
-        temporary.write_all(self.print().as_bytes())?;
-        temporary.persist(file).map_err(|error| error.error)?;
-        match std::fs::remove_file(journal(file)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        let (Some(file), Some(journal)) = (&self.file, &self.journal.file) else { return Ok(()) };
+        replace(file, &self.print())?;
+        replace(journal, &self.journal.print())
     }
 
-    /// The header, the digest of the collection, the folder, and a line for each film and file. Ids contain no line
-    /// breaks.
+    /// The header, the digest of the collection, the prefix, the folder, and a line for each film and file. Ids contain
+    /// no line breaks.
     fn print(&self) -> String {
-        let mut text = format!("{HEADER}\n{}\n", hex(&self.collection_digest));
+        let mut text = format!("{HEADER}\n{}\n{PREFIX}{}\n", hex(&self.collection_digest), self.prefix);
         if let Some(folder) = self.folder.to_str().filter(|folder| !folder.contains('\n')) {
             text += &format!("{FOLDER}{folder}\n");
         }
@@ -180,24 +219,16 @@ impl IndexRecord {
     }
 }
 
-/// File of the record; `None` without a cache folder.
-pub(super) fn record_file(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
-    Some(omma_common::cache::folder()?.join("indexed").join(name(collection, folder, prefix)))
-}
-
-/// The file to which a run adds what it sends, until it writes the record itself.
-fn journal(file: &Path) -> PathBuf {
-    file.with_extension("sent")
-}
-
-/// Name of the record. A collection that was deleted and created again has another one, and so has one of another
-/// cluster.
-fn name(collection: &Collection, folder: &Path, prefix: &str) -> String {
-    let created = collection.create_time.unwrap_or_default();
-    let made = format!("{}\n{}\n{}.{}\n{prefix}\n", collection.name, collection.uid, created.seconds, created.nanos);
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(made.as_bytes()).update(folder.as_os_str().as_encoded_bytes());
-    hasher.finalize().to_hex()[..32].to_owned()
+/// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
+fn replace(file: &Path, text: &str) -> std::io::Result<()> {
+    if text.is_empty() {
+        return if file.exists() { std::fs::remove_file(file) } else { Ok(()) };
+    }
+    let folder = file.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(folder)?;
+    let mut temporary = tempfile::NamedTempFile::new_in(folder)?;
+    temporary.write_all(text.as_bytes())?;
+    temporary.persist(file).map(drop).map_err(|error| error.error)
 }
 
 fn film_line(line: &str) -> Option<(String, (Stamp, u64))> {
@@ -207,7 +238,7 @@ fn film_line(line: &str) -> Option<(String, (Stamp, u64))> {
     Some((parts.next()?.to_owned(), (stamp, frames)))
 }
 
-pub(super) fn parse(text: &str) -> Option<IndexRecord> {
+fn parse(text: &str) -> Option<IndexRecord> {
     let (digest, lines) = text.strip_prefix(HEADER)?.strip_prefix('\n')?.split_once('\n')?;
     let byte = |at: usize| u8::from_str_radix(digest.get(at..at + 2)?, 16).ok();
     let collection_digest = (0..digest.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>();
@@ -220,93 +251,5 @@ pub(super) fn parse(text: &str) -> Option<IndexRecord> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn picture_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
-        PictureFile { id: id.into(), stamp: Stamp { bytes, modified }, ..PictureFile::default() }
-    }
-
-    fn indexed(bytes: u64, modified: u64, digest: blake3::Hash) -> IndexedFile {
-        IndexedFile::new(Stamp { bytes, modified }, digest)
-    }
-
-    #[test]
-    fn only_a_file_with_the_same_size_and_time_is_known() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("sub/state");
-        let mut record = IndexRecord { file: Some(file.clone()), ..IndexRecord::default() };
-        let digest = blake3::hash(b"1");
-        let future = u64::MAX / 2;
-        let failed = Failure { id: "failed".into(), reason: String::new() };
-        let ids = [("a b.jpg", 7), ("new", future), ("gone", 7), ("failed", 7)];
-        let files = ids.map(|(id, modified)| (id.to_owned(), indexed(5, modified, digest)));
-        record.take(files.into(), &BTreeMap::new(), &[failed]);
-        record.forget(&["gone".to_owned()]);
-        record.write(vec![1, 255]).unwrap();
-
-        let text = std::fs::read_to_string(file).unwrap();
-        let record = parse(&text).unwrap();
-        assert!(record.is_current(&[1, 255]) && !record.is_current(&[]) && !record.is_current(&[2]));
-        assert_eq!(record.digest(&picture_file("a b.jpg", 5, 7)), Some(digest));
-        let others = [("a b.jpg", 6, 7), ("a b.jpg", 5, 8), ("b", 5, 7), ("new", 5, future), ("failed", 5, 7)];
-        for (id, bytes, modified) in others {
-            assert_eq!(record.digest(&picture_file(id, bytes, modified)), None, "{id}");
-        }
-        assert!(
-            record.has_digest("new", digest.as_bytes())
-                && !record.has_digest("new", b"2")
-                && !record.has_digest("gone", digest.as_bytes())
-                && !record.has_digest("failed", digest.as_bytes())
-        );
-        // Neither a damaged line is believed nor another version.
-        assert_eq!(parse(&text.replace("5 7 ", "5 x ")).unwrap().indexed.len(), 1);
-        assert!(parse(&text.replace(HEADER, "omma indexed 0")).is_none());
-    }
-
-    #[test]
-    fn a_film_is_known_with_all_its_frames() {
-        let (digest, film) = (blake3::hash(b"1"), picture_file("a.mp4", 5, 7));
-        let frames = ["a.mp4#t=0.0", "a.mp4#t=2.0"].map(|id| (id.to_owned(), indexed(5, 7, digest)));
-        let films = |frames| [("a.mp4".to_owned(), FilmOutcome { frames, decoded: Some(film.stamp) })].into();
-        let mut record = IndexRecord::default();
-        record.take(frames.to_vec(), &films(2), &[]);
-        let mut record = parse(&record.print()).unwrap();
-        assert!(record.has_film(&film) && record.frames()["a.mp4"].len() == 2);
-        assert!(!record.has_film(&picture_file("a.mp4", 6, 7)));
-        record.take(vec![], &films(3), &[]);
-        assert!(record.frames().is_empty(), "one was not sent any more");
-        record.forget(["a.mp4#t=2.0".to_owned()].iter());
-        assert!(!record.has_film(&film));
-    }
-
-    #[tokio::test]
-    async fn images_that_a_killed_run_has_sent_are_in_the_record() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("state");
-        let mut record = IndexRecord { file: Some(file.clone()), ..IndexRecord::default() };
-        let sent = indexed(5, 7, blake3::hash(b"1"));
-        for id in ["a.jpg", "b.jpg"] {
-            record.note([(&id.to_owned(), sent.clone())].into_iter()).await;
-        }
-        let noted = std::fs::read_to_string(journal(&file)).unwrap();
-        assert_eq!(
-            noted.lines().filter_map(IndexedFile::parse).collect::<Vec<_>>(),
-            [("a.jpg".into(), sent.clone()), ("b.jpg".into(), sent)]
-        );
-        record.write(vec![]).unwrap();
-        assert!(!journal(&file).exists());
-    }
-
-    #[test]
-    fn each_collection_and_folder_has_its_own() {
-        let collection = |uid| Collection { name: "photos".into(), uid, ..Collection::default() };
-        let names = [
-            name(&collection(1), Path::new("/a"), ""),
-            name(&collection(2), Path::new("/a"), ""),
-            name(&collection(1), Path::new("/b"), ""),
-            name(&collection(1), Path::new("/a"), "p/"),
-        ];
-        assert_eq!(names.iter().collect::<std::collections::HashSet<_>>().len(), 4);
-    }
-}
+#[path = "index_record_tests.rs"]
+mod tests;

@@ -104,14 +104,14 @@ pub(super) fn of_name(name: &Path) -> Kind {
 }
 
 /// Classifies a file by its extension if that is a common one, else by its first bytes, too. `path` has links resolved.
-pub(super) fn of_file(name: &Path, path: &Path) -> Kind {
+pub(super) fn of_file(name: &Path, path: &Path) -> std::io::Result<Kind> {
     let extension = extension(name);
     match of_extension(&extension) {
-        Some(kind @ (Kind::Picture | Kind::Film | Kind::Other)) => kind,
+        Some(kind @ (Kind::Picture | Kind::Film | Kind::Other)) => Ok(kind),
         _ => {
             let mut start = [0u8; 32];
-            let read = std::fs::File::open(path).and_then(|mut file| file.read(&mut start)).unwrap_or(0);
-            of(&extension, &start[..read])
+            let read = std::fs::File::open(path)?.read(&mut start)?;
+            Ok(of(&extension, &start[..read]))
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Finds images whose files are gone from a folder, and deletes them if allowed.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use clap::ValueEnum;
 use omma_client::proto::Image;
@@ -8,11 +8,9 @@ use omma_client::{ClientError, ListOptions, Omma, ReadOptions};
 use omma_common::limits::MAX_IDS;
 
 use super::feed::LOOKUP_IMAGES;
-use super::ids::{digest_prefix, file_of, frame_of};
+use super::folder_content::FolderContent;
+use super::ids::file_of;
 use super::index_record::IndexRecord;
-use super::left_out::{Examples, LeftOutReason};
-use super::picture_file::Listing;
-use super::tally::Tally;
 use crate::exit::CliError;
 use crate::text::count;
 
@@ -28,130 +26,74 @@ pub(crate) enum Prune {
     All,
 }
 
-/// Files that are in a folder now.
-#[derive(Debug, Default)]
-pub(crate) struct FolderContent {
-    ids: HashSet<String>,
-    /// See [`Listing::unsure`].
-    unsure: Vec<String>,
-    /// Films whose frames are not known yet.
-    films: HashSet<String>,
-    /// Prefix of ids with a digest. They do not show which folder they belong to.
-    digest_prefix: String,
-    /// Number of files that were there in the last run, too.
-    stayed: usize,
-    /// See [`Listing::scope`].
-    scope: String,
-    /// See [`Listing::empty_folders`].
-    empty_folders: HashSet<String>,
-    /// Whether `--exclude` leaves something out.
-    has_excluded: bool,
-}
-
-impl FolderContent {
-    pub(crate) fn of(listing: &Listing, prefix: &str, record: &IndexRecord) -> Self {
-        let files = listing.files.iter().map(|file| &file.id);
-        let ids: HashSet<String> = files.chain(listing.unreadable.iter().map(|file| &file.id)).cloned().collect();
-        let films: HashSet<String> = listing.films.iter().map(|film| film.id.clone()).collect();
-        let stayed: HashSet<&str> = record.indexed.keys().map(|id| file_of(id)).collect();
-        let stayed = stayed.into_iter().filter(|file| ids.contains(*file) || films.contains(*file)).count();
-        Self {
-            ids,
-            unsure: listing.unsure.clone(),
-            films,
-            digest_prefix: digest_prefix(prefix),
-            stayed,
-            scope: listing.scope.clone(),
-            empty_folders: listing.empty_folders.iter().cloned().collect(),
-            has_excluded: listing.left_out.count(LeftOutReason::Excluded) > 0,
-        }
-    }
-
-    /// Adds the frames of the films that a run has decoded, or that had not changed. `record`: what was known before.
-    pub(crate) fn add_frames(&mut self, tally: &Tally, record: &IndexRecord) {
-        if tally.films.is_empty() {
-            return;
-        }
-        // The record may also have frames of an earlier version, which was longer.
-        let unchanged = |film: &str| tally.films.get(film).is_some_and(|film| film.decoded.is_none());
-        let old = record.frames().into_iter().filter(|(film, _)| unchanged(film)).flat_map(|(_, frames)| frames);
-        let new = tally.indexed.iter().map(|(id, _)| id).filter(|id| frame_of(id).is_some());
-        self.ids.extend(old.map(|(id, _)| id).chain(new.cloned()));
-        self.films.retain(|film| !tally.films.contains_key(film));
-    }
-
-    /// Whether the file of this id is no longer where it was.
-    pub(super) fn is_missing(&self, id: &str) -> bool {
-        !self.ids.contains(id) && !self.is_unsure(id)
-    }
-
-    /// Whether nothing is known of the file of this id.
-    pub(crate) fn is_unsure(&self, id: &str) -> bool {
-        !id.starts_with(&self.scope)
-            || frame_of(id).is_some_and(|(film, _)| self.films.contains(film))
-            || self.unsure.iter().any(|start| id.starts_with(start))
-            || (!self.unsure.is_empty() && id.starts_with(&self.digest_prefix))
-    }
-
-    /// Whether the file of this id was in a folder that is empty now. The folder may be the mount point of a missing
-    /// disk.
-    fn was_in_empty_folder(&self, id: &str) -> bool {
-        // An id with a digest does not name its folder.
-        !self.empty_folders.is_empty()
-            && (id.starts_with(&self.digest_prefix)
-                || id.match_indices('/').any(|(at, _)| self.empty_folders.contains(&id[..=at])))
-    }
+/// Why an image stays although its file is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Doubt {
+    /// Its folder is there, but has no pictures.
+    EmptyFolder,
+    /// A file that is not stored yet may have its picture, and will need its attributes.
+    Renamed,
+    /// Another folder has the same picture under the same id.
+    OtherFolder,
 }
 
 /// Images of files that are gone, and that are still in the collection.
 #[derive(Debug, Default)]
 pub(crate) struct MissingImages {
+    /// Images that `--prune` deletes.
     pub(crate) ids: Vec<String>,
-    /// Images that stay because their folder is there but empty.
-    pub(crate) kept: Examples,
-    /// Number of their files whose picture is not in the folder under another name either.
+    /// Images that stay.
+    pub(crate) kept: BTreeMap<Doubt, Vec<String>>,
+    /// Number of the files of `ids` whose picture is not in the folder under another name either.
     lost: usize,
 }
 
 impl MissingImages {
-    /// Keeps images for which `is_kept` holds.
-    fn keep(&mut self, is_kept: impl Fn(&String) -> bool) {
-        let kept: Vec<String>;
-        (kept, self.ids) = std::mem::take(&mut self.ids).into_iter().partition(is_kept);
-        kept.iter().for_each(|id| self.kept.add(id));
+    pub(crate) fn kept_count(&self) -> usize {
+        self.kept.values().map(Vec::len).sum()
     }
 }
 
-/// Finds images whose files are gone. With `certain`, the collection has not changed since the last run, and no lookup
-/// is needed. Forgets images that were deleted since, or that now belong to another folder.
+/// Finds this folder's images whose files are gone. Forgets images that were deleted or replaced by others since.
 pub(crate) async fn find(
     omma: &Omma,
     collection: &str,
-    folder_content: &FolderContent,
+    content: &FolderContent,
     record: &mut IndexRecord,
-    certain: bool,
 ) -> Result<MissingImages, ClientError> {
-    let mut missing: Vec<String> = record.indexed.keys().filter(|id| folder_content.is_missing(id)).cloned().collect();
+    let mut missing: Vec<String> = record.indexed.keys().filter(|id| content.is_missing(id)).cloned().collect();
     missing.sort_unstable();
-    let mut missing_images = MissingImages::default();
-    if certain {
-        missing_images.ids = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
-    }
-    for ids in missing.chunks(LOOKUP_IMAGES).filter(|_| !certain) {
+    let mut own = HashSet::new();
+    for ids in missing.chunks(LOOKUP_IMAGES) {
         let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
-        let own = stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest));
-        missing_images.ids.extend(own.map(|image| image.id));
+        let stored = stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest));
+        own.extend(stored.map(|image| image.id));
     }
-    let there = record.indexed.iter().filter(|(id, _)| folder_content.ids.contains(*id));
+    let there = record.indexed.iter().filter(|(id, _)| content.has(id));
     let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
-    let still: HashSet<String> = missing_images.ids.iter().cloned().collect();
-    let is_lost = |id: &String| record.indexed.get(id).is_some_and(|indexed| !there.contains(&indexed.digest));
-    // Files that were moved out of a folder are elsewhere.
-    missing_images.keep(|id| folder_content.was_in_empty_folder(id) && is_lost(id));
-    let lost: HashSet<&str> = missing_images.ids.iter().filter(|id| is_lost(id)).map(|id| file_of(id)).collect();
-    missing_images.lost = lost.len();
-    record.forget(missing.iter().filter(|id| !still.contains(*id)));
-    Ok(missing_images)
+    let (is_unstored, mut images, mut lost) = (content.unstored(record), MissingImages::default(), HashSet::new());
+    for id in missing {
+        let Some((stamp, digest)) = record.indexed.get(&id).map(|file| (file.stamp, file.digest)) else { continue };
+        let doubt = if content.was_in_empty_folder(&id) {
+            Some(Doubt::EmptyFolder)
+        } else if is_unstored(stamp) {
+            Some(Doubt::Renamed)
+        } else {
+            None
+        };
+        match doubt {
+            _ if !own.contains(&id) => record.lose(&id, doubt.is_some() || content.is_empty()),
+            Some(doubt) => images.kept.entry(doubt).or_default().push(id),
+            None if record.other_folder_has(&id, digest.as_bytes()).await => {
+                images.kept.entry(Doubt::OtherFolder).or_default().push(id);
+            }
+            None => {
+                lost.extend((!there.contains(&digest)).then(|| file_of(&id).to_owned()));
+                images.ids.push(id);
+            }
+        }
+    }
+    Ok(MissingImages { lost: lost.len(), ..images })
 }
 
 /// Deletes what `prune` allows, and returns the number of images.
@@ -159,35 +101,38 @@ pub(crate) async fn delete(
     omma: &Omma,
     collection: &str,
     prefix: &str,
-    folder_content: &FolderContent,
+    content: &FolderContent,
     record: &mut IndexRecord,
-    missing_images: &mut MissingImages,
+    images: &mut MissingImages,
     prune: Prune,
 ) -> Result<u64, CliError> {
-    if let Some(refusal) = refusal(prune, missing_images, folder_content) {
+    if let Some(refusal) = refusal(prune, images, content) {
         return Err(CliError::Failed(refusal));
     }
+    // The last folder that loses such a file deletes its image.
+    record.forget(images.kept.get(&Doubt::OtherFolder).into_iter().flatten().filter(|_| !content.is_empty()));
     let ids = match prune {
-        Prune::Few | Prune::Most => missing_images.ids.clone(),
+        Prune::Few | Prune::Most => images.ids.clone(),
         Prune::All => {
-            let moved: HashSet<&String> = missing_images.ids.iter().collect();
-            let mut all = MissingImages::default();
+            images.kept.remove(&Doubt::OtherFolder);
+            let renamed: HashSet<&String> = images.kept.get(&Doubt::Renamed).into_iter().flatten().collect();
+            let mut all = Vec::new();
             let options =
                 ListOptions { id_prefix: prefix.to_owned(), page_size: MAX_IDS as u32, ..ListOptions::default() };
             let take = |image: Image| {
-                all.ids.extend(Some(image.id).filter(|id| folder_content.is_missing(id)));
+                all.extend(Some(image.id).filter(|id| content.is_missing(id) && !renamed.contains(id)));
                 true
             };
             omma.each_image(collection, &options, take).await?;
-            all.keep(|id| folder_content.was_in_empty_folder(id) && !moved.contains(id));
-            missing_images.kept = all.kept;
-            all.ids
+            let (kept, all) = all.into_iter().partition(|id| content.was_in_empty_folder(id));
+            images.kept.insert(Doubt::EmptyFolder, kept);
+            all
         }
     };
     let mut deleted = 0;
     for ids in ids.chunks(MAX_IDS) {
-        record.forget(ids);
         deleted += u64::from(omma.delete_images(collection, ids.to_vec()).await?);
+        record.forget(ids);
     }
     Ok(deleted)
 }
@@ -199,9 +144,8 @@ fn refusal(prune: Prune, missing_images: &MissingImages, folder_content: &Folder
         true => "Does --exclude leave out too much, or is a disk missing?",
         false => "Is a disk missing?",
     };
-    let is_empty = folder_content.ids.is_empty() && folder_content.films.is_empty();
     // Without a record nobody knows how much `Prune::All` would delete.
-    if is_empty && (prune == Prune::All || !missing_images.ids.is_empty()) {
+    if folder_content.is_empty() && (prune == Prune::All || !missing_images.ids.is_empty()) {
         return Some(format!(
             "nothing was deleted: there is not a single picture. {question} If not, `omma delete` deletes images, and \
              `omma collection delete` all of them"
@@ -217,5 +161,31 @@ fn refusal(prune: Prune, missing_images: &MissingImages, folder_content: &Folder
 }
 
 #[cfg(test)]
-#[path = "missing_images_tests.rs"]
-mod tests;
+mod tests {
+    use super::*;
+    use crate::indexing::{Listing, PictureFile};
+
+    fn refused(prune: Prune, lost: usize, stayed: usize, files: usize) -> Option<String> {
+        let listing = Listing { files: vec![PictureFile::default(); files], ..Listing::default() };
+        let mut content = FolderContent::of(&listing, "", &IndexRecord::default(), true);
+        content.stayed = stayed;
+        refusal(prune, &MissingImages { ids: vec!["b.jpg".into(); lost], lost, ..MissingImages::default() }, &content)
+    }
+
+    #[test]
+    fn a_folder_that_lost_most_is_not_believed() {
+        for (lost, stayed) in [(1, 1), (0, 0), (10, 1000)] {
+            assert_eq!(refused(Prune::Few, lost, stayed, 1), None);
+        }
+        assert!(refused(Prune::Few, 1, 0, 1).is_some_and(|why| why.contains("--prune=most")));
+        assert!(refused(Prune::Few, 4, 1, 1).is_some() && refused(Prune::Most, 4, 1, 1).is_none());
+    }
+
+    #[test]
+    fn an_empty_folder_is_never_believed() {
+        for prune in [Prune::Few, Prune::Most, Prune::All] {
+            assert!(refused(prune, 1, 0, 0).is_some_and(|why| why.contains("not a single picture")), "{prune:?}");
+        }
+        assert_eq!((refused(Prune::Few, 0, 0, 0), refused(Prune::All, 1, 0, 1)), (None, None));
+    }
+}

@@ -5,11 +5,13 @@ mod expiry;
 mod feed;
 mod feed_films;
 pub(crate) mod films;
+pub(crate) mod folder_content;
 pub(crate) mod former_ids;
 pub(crate) mod id_conflicts;
 pub(crate) mod ids;
 pub(crate) mod index_record;
 pub(crate) mod indexed_file;
+mod journal;
 mod kind;
 pub(crate) mod left_out;
 mod live_photo;
@@ -66,6 +68,10 @@ pub(crate) struct Settings<'a> {
     pub(crate) replace_attributes: bool,
     /// Have pictures encoded again that are stored already.
     pub(crate) reencode: bool,
+    /// Replace images that may be another folder's.
+    pub(crate) replace: bool,
+    /// Store pictures again whose images have expired.
+    pub(crate) include_expired: bool,
     pub(crate) record: &'a IndexRecord,
     /// How far `record` is trusted.
     pub(crate) trust: RecordTrust,

@@ -29,8 +29,8 @@ impl Origin {
     ) -> Result<Option<(Picture, Stamp)>, PictureError> {
         let (bytes, stamp) = match self {
             Self::Disk => {
-                let path = file.path.clone();
-                return Ok(Some((decode(move || picture::read(&path, &limits)).await?, file.stamp)));
+                let (path, stamp) = (file.path.clone(), file.stamp);
+                return Ok(Some((decode(move || picture::read(&path, stamp, &limits)).await?, stamp)));
             }
             Self::Bucket(store) => {
                 // Without the name, so that a report can count failures of the same kind.

@@ -1,6 +1,6 @@
 //! Reads pictures, and scales down those that a server would refuse. A model sees only about 224 x 224 pixels of each.
 
-use std::io::Cursor;
+use std::io::{Cursor, ErrorKind};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -66,27 +66,33 @@ pub(super) enum PictureError {
     Unreadable(&'static str),
     /// It is something else. Only found out by reading if its name does not say it.
     NoPicture,
+    /// The file may not be opened, or is no longer as it was listed. Another try may succeed.
+    Unavailable(String),
     Failed(String),
 }
 
 /// Locked while a large picture is read and decoded: only one is in memory at a time.
 static LARGE: ReentrantMutex<()> = ReentrantMutex::new(());
 
-/// Reads a file; blocks.
-pub(super) fn read(path: &Path, limits: &Limits) -> Result<Picture, PictureError> {
-    let unread = |e: std::io::Error| PictureError::Failed(format!("cannot be read: {e}"));
-    let stamp = || std::fs::metadata(path).map(|metadata| Stamp::from(&metadata)).map_err(unread);
-    let before = stamp()?;
-    let size = before.bytes;
+/// Reads a file, which must still have the stamp `listed`: the run has planned with that. Blocks.
+pub(super) fn read(path: &Path, listed: Stamp, limits: &Limits) -> Result<Picture, PictureError> {
+    let unread = |e: std::io::Error| match e.kind() {
+        ErrorKind::PermissionDenied | ErrorKind::NotFound => PictureError::Unavailable(format!("cannot be read: {e}")),
+        _ => PictureError::Failed(format!("cannot be read: {e}")),
+    };
+    let check = || match Stamp::from(&std::fs::metadata(path).map_err(unread)?) == listed {
+        true => Ok(()),
+        false => Err(PictureError::Unavailable("is still being written: index it again when it is complete".into())),
+    };
+    check()?;
+    let size = listed.bytes;
     if size > MOST_BYTES {
         let (size, most) = (size >> 20, MOST_BYTES >> 20);
         return Err(PictureError::Failed(format!("is {size} MiB large; at most {most} are allowed")));
     }
     let _alone = (size > limits.bytes as u64).then(|| LARGE.lock());
     let bytes = Bytes::from(std::fs::read(path).map_err(unread)?);
-    if stamp()? != before {
-        return Err(PictureError::Failed("is still being written: index it again when it is complete".into()));
-    }
+    check()?;
     from_bytes(bytes, limits)
 }
 
@@ -193,6 +199,10 @@ mod tests {
     use omma_common::error::{ApiError, Reason};
 
     use super::*;
+
+    fn read(path: &Path, limits: &Limits) -> Result<Picture, PictureError> {
+        super::read(path, Stamp::from(&path.metadata().unwrap()), limits)
+    }
 
     #[test]
     fn the_shorter_side_decides_but_for_panoramas() {

@@ -8,11 +8,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use walkdir::{DirEntry, WalkDir};
 
 use super::Inputs;
-use super::ids::{id_of, id_of_film};
+use super::ids::{id_of, id_of_film, id_of_picture};
 use super::kind::{self, Kind};
 use super::left_out::{Exclude, LeftOut, LeftOutReason};
 use super::live_photo;
 use super::tally::{Failure, Unreadable};
+use crate::exit::innermost;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PictureFile {
@@ -73,7 +74,13 @@ pub(crate) struct Listing {
     pub(crate) left_out: LeftOut,
     /// Prefixes of ids of which nothing is certain: those of folders that could not be read, and of broken links.
     pub(crate) unsure: Vec<String>,
-    /// Beginnings of the ids in folders that are empty.
+    /// Ids of files that are there, but are not indexed although no flag leaves them out.
+    pub(crate) others: Vec<String>,
+    /// Ids and stamps of files that may be pictures: their names do not tell, and they cannot be opened.
+    pub(crate) unopened: Vec<(String, Stamp)>,
+    /// Ids of files that the list before this one still had. Programs that save a file may delete it for a moment.
+    pub(crate) just_gone: Vec<String>,
+    /// Beginnings of the ids in subfolders that have no picture and no film at any depth.
     pub(crate) empty_folders: Vec<String>,
     /// Beginning of all ids if the folder is part of an indexed one; else empty.
     pub(crate) scope: String,
@@ -86,7 +93,10 @@ impl Listing {
         let name = |file: &PictureFile| file.name.with_extension("");
         let photos: HashSet<_> = self.files.iter().filter(|_| !self.films.is_empty()).map(name).collect();
         let live = self.films.extract_if(.., |film| photos.contains(&name(film)) && live_photo::is_film_of_one(film));
-        live.for_each(|film| self.left_out.add(LeftOutReason::LivePhoto, &film.name.to_string_lossy()));
+        for film in live {
+            self.left_out.add(LeftOutReason::LivePhoto, &film.name.to_string_lossy());
+            self.others.push(film.id);
+        }
         self.files.sort_by(|a, b| a.id.cmp(&b.id));
         self.films.sort_by(|a, b| a.id.cmp(&b.id));
         self
@@ -94,7 +104,10 @@ impl Listing {
 
     /// Adds a file where its kind belongs. `within_base`: the path that its id comes from.
     pub(super) fn add(&mut self, kind: Kind, prefix: &str, within_base: &Path, mut file: PictureFile) {
-        file.id = if kind == Kind::Film { id_of_film(prefix, within_base) } else { id_of(prefix, within_base) };
+        file.id = if kind == Kind::Film { id_of_film(prefix, within_base) } else { id_of_picture(prefix, within_base) };
+        if matches!(kind, Kind::Unreadable(_) | Kind::Other) {
+            self.others.push(file.id.clone());
+        }
         match kind {
             Kind::Picture => self.files.push(file),
             Kind::Film => self.films.push(file),
@@ -146,6 +159,7 @@ pub(crate) fn list_selected(folder: &Path, selection: &FileSelection) -> Listing
         }
         Err(error) => walk.failed(folder.display().to_string(), Path::new(""), &error),
     }
+    walk.listing.empty_folders = walk.empty_folders();
     walk.listing.finish()
 }
 
@@ -156,7 +170,7 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
         let name = PathBuf::from(path.file_name().unwrap_or_default());
         walk.above = selection.within_base(&real_parent(path));
         match path.canonicalize().and_then(|real| real.metadata().map(|metadata| (real, metadata))) {
-            Ok((real, _)) if kind::of_file(&name, &real) == Kind::Other => {
+            Ok((real, _)) if kind::of_file(&name, &real).is_ok_and(|kind| kind == Kind::Other) => {
                 let reason = "is not a picture of a known format".to_owned();
                 walk.listing.failures.push(Failure { id: path.display().to_string(), reason });
             }
@@ -180,14 +194,16 @@ struct FolderWalk<'a> {
     above: PathBuf,
     /// Real paths of the folders that were read.
     walked: HashSet<PathBuf>,
+    /// Paths of these folders within the indexed folder.
+    folders: Vec<PathBuf>,
     /// Linked folders that are still to be read: path within the indexed folder, and real path.
     linked: VecDeque<(PathBuf, PathBuf)>,
 }
 
 impl<'a> FolderWalk<'a> {
     fn new(selection: &'a FileSelection) -> Self {
-        let (walked, linked) = (HashSet::new(), VecDeque::new());
-        Self { selection, listing: Listing::default(), above: PathBuf::new(), walked, linked }
+        let (walked, folders, linked) = (HashSet::new(), Vec::new(), VecDeque::new());
+        Self { selection, listing: Listing::default(), above: PathBuf::new(), walked, folders, linked }
     }
 
     fn id(&self, relative: &Path) -> String {
@@ -201,19 +217,13 @@ impl<'a> FolderWalk<'a> {
             return self.listing.left_out.add(LeftOutReason::LinkedFolder, &within.to_string_lossy());
         }
         let mut entries = WalkDir::new(real).sort_by_file_name().into_iter();
-        // The last folder and its depth, until something is found in it.
-        let mut last: Option<(PathBuf, usize)> = None;
         while let Some(entry) = entries.next() {
             let inside = |path: &Path| within.join(path.strip_prefix(real).unwrap_or(path));
-            let depth = entry.as_ref().map_or_else(walkdir::Error::depth, DirEntry::depth);
-            if let Some((folder, _)) = last.take().filter(|(_, above)| depth <= *above) {
-                self.empty_folder(&folder);
-            }
             match entry {
                 Ok(entry) => {
                     let relative = inside(entry.path());
                     match self.entry(&relative, &entry) {
-                        true => last = Some((relative, depth)),
+                        true => self.folders.push(relative),
                         false if entry.file_type().is_dir() => entries.skip_current_dir(),
                         false => {}
                     }
@@ -224,17 +234,14 @@ impl<'a> FolderWalk<'a> {
                 }
             }
         }
-        if let Some((folder, _)) = last {
-            self.empty_folder(&folder);
-        }
     }
 
-    /// Notes an empty folder below the listed one.
-    fn empty_folder(&mut self, relative: &Path) {
-        if !relative.as_os_str().is_empty() {
-            let start = format!("{}/", self.id(relative));
-            self.listing.empty_folders.push(start);
-        }
+    /// See [`Listing::empty_folders`]. Other files do not count: a mount point may have a `.DS_Store` or a note.
+    fn empty_folders(&self) -> Vec<String> {
+        let files = self.listing.files.iter().chain(&self.listing.films);
+        let filled: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
+        let is_empty = |folder: &&PathBuf| !folder.as_os_str().is_empty() && !filled.contains(folder.as_path());
+        self.folders.iter().filter(is_empty).map(|folder| format!("{}/", self.id(folder))).collect()
     }
 
     /// Returns whether the entry is a folder to read.
@@ -258,7 +265,7 @@ impl<'a> FolderWalk<'a> {
             match path.symlink_metadata() {
                 Ok(metadata) if metadata.is_file() => self.file(relative, path, &metadata),
                 // Pipes, sockets and devices.
-                Ok(_) => {}
+                Ok(_) => self.listing.others.push(self.id(relative)),
                 Err(error) => self.failed(relative.display().to_string(), relative, &error),
             }
             return false;
@@ -266,7 +273,7 @@ impl<'a> FolderWalk<'a> {
         match path.canonicalize().and_then(|real| Ok((real.metadata()?, real))) {
             Ok((metadata, real)) if metadata.is_dir() => self.linked.push_back((relative.to_owned(), real)),
             Ok((metadata, real)) if metadata.is_file() => self.file(relative, &real, &metadata),
-            Ok(_) => {}
+            Ok(_) => self.listing.others.push(self.id(relative)),
             Err(_) => {
                 self.listing.left_out.add(LeftOutReason::BrokenLink, &relative.to_string_lossy());
                 self.unsure(relative);
@@ -278,12 +285,17 @@ impl<'a> FolderWalk<'a> {
     fn file(&mut self, relative: &Path, path: &Path, metadata: &Metadata) {
         let stamp = metadata.into();
         let file = PictureFile { id: String::new(), path: path.into(), name: relative.into(), stamp };
-        let kind = kind::of_file(relative, path);
-        self.listing.add(kind, &self.selection.prefix, &self.above.join(relative), file);
+        match kind::of_file(relative, path) {
+            Ok(kind) => self.listing.add(kind, &self.selection.prefix, &self.above.join(relative), file),
+            Err(error) => {
+                self.failed(self.id(relative), relative, &error);
+                self.listing.unopened.push((self.id(relative), stamp));
+            }
+        }
     }
 
-    fn failed(&mut self, id: String, relative: &Path, error: &dyn std::error::Error) {
-        self.listing.failures.push(Failure { id, reason: format!("cannot be read: {error}") });
+    fn failed(&mut self, id: String, relative: &Path, error: &(dyn std::error::Error + 'static)) {
+        self.listing.failures.push(Failure { id, reason: format!("cannot be read: {}", innermost(error)) });
         self.unsure(relative);
     }
 

@@ -77,7 +77,10 @@ fn linked_folders_are_followed_once_and_loops_end() {
     std::fs::create_dir_all(pictures.join("y/usb")).unwrap();
     std::fs::create_dir(other.join("sub")).unwrap();
     std::fs::remove_file(pictures.join("m")).unwrap();
-    assert_eq!(list(&pictures).empty_folders, ["y/usb/", "n/"]);
+    for litter in [".DS_Store", "not mounted.txt", "@eaDir/a.jpg"] {
+        write(&pictures.join("y/usb"), litter, b"");
+    }
+    assert_eq!(list(&pictures).empty_folders, ["y/", "y/usb/", "n/"]);
 }
 
 #[test]

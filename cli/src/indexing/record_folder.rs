@@ -1,15 +1,62 @@
-//! Finds the record of a folder that is part of an indexed one, or that had another path or prefix.
+//! The records of a collection's folders: where they are, and which of them concern a folder.
 
+use std::collections::HashSet;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::Collection;
 
 use super::ids::{frame_of, id_of};
-use super::index_record::{FOLDER, IndexRecord, parse, record_file};
+use super::index_record::{FOLDER, IndexRecord, PREFIX};
 use super::indexed_file::IndexedFile;
-use super::picture_file::PictureFile;
+use super::picture_file::{Stamp, real_parent};
 use super::source::Source;
+
+/// The folder with the records of a collection; `None` without a cache folder. A collection that was deleted and
+/// created again has another one, and so has one of another cluster.
+fn records_folder(collection: &Collection) -> Option<PathBuf> {
+    let created = collection.create_time.unwrap_or_default();
+    let made = format!("{}\n{}\n{}.{}", collection.name, collection.uid, created.seconds, created.nanos);
+    Some(omma_common::cache::folder()?.join("indexed").join(file_name(made.as_bytes())))
+}
+
+/// File of a record; `None` without a cache folder.
+pub(super) fn record_file(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
+    let key = [prefix.as_bytes(), b"\n", folder.as_os_str().as_encoded_bytes()].concat();
+    Some(records_folder(collection)?.join(file_name(&key)))
+}
+
+fn file_name(key: &[u8]) -> String {
+    blake3::hash(key).to_hex()[..32].to_owned()
+}
+
+/// The records and journals in a folder. Temporary files begin with a dot.
+fn files(folder: Option<&Path>) -> Vec<PathBuf> {
+    let entries = folder.and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
+    entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).map(|entry| entry.path()).collect()
+}
+
+fn lines(file: &Path) -> impl Iterator<Item = String> + use<> {
+    let lines = std::fs::File::open(file).into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
+    lines.map_while(Result::ok).map(|line| String::from_utf8_lossy(&line).into_owned())
+}
+
+/// The prefix and the folder that a record names.
+fn heading(record: &Path) -> Option<(String, PathBuf)> {
+    let mut lines = lines(record).skip(2);
+    Some((lines.next()?.strip_prefix(PREFIX)?.to_owned(), lines.next()?.strip_prefix(FOLDER)?.into()))
+}
+
+/// Ids that begin with `prefix`, with their digests, in all records of a collection except `own`. Blocks.
+pub(super) fn images_of_others(own: &Path, prefix: &str) -> HashSet<(String, blake3::Hash)> {
+    let may_share = |file: &PathBuf| {
+        file.file_stem() != own.file_stem()
+            && heading(file).is_none_or(|(other, _)| other.starts_with(prefix) || prefix.starts_with(&other))
+    };
+    let lines = files(own.parent()).into_iter().filter(may_share).flat_map(|file| lines(&file));
+    let images = lines.filter_map(|line| IndexedFile::parse(&line)).filter(|(id, _)| id.starts_with(prefix));
+    images.map(|(id, file)| (id, file.digest)).collect()
+}
 
 /// The indexed folder that contains `source`, so that its pictures keep the ids that they have there. `None` if the
 /// source has a record of its own, or none. Blocks.
@@ -34,105 +81,39 @@ pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &s
     let folder = source.common_folder().or_else(|| source.folder().filter(|_| source.is_whole()))?;
     let own = record_file(collection, &folder, prefix).filter(|own| !own.exists())?;
     let former = |record: PathBuf| {
-        let indexed = folder_of(&record).filter(|indexed| folder.starts_with(indexed) || !indexed.exists())?;
-        let former = prefix_of(&record, collection, &indexed).filter(|former| former != prefix)?;
+        let (former, indexed) = heading(&record).filter(|(former, _)| former != prefix)?;
         let (is_same, depth) = match folder.starts_with(&indexed) {
             true if indexed == folder => (true, indexed.components().count()),
             true => (base_folder(collection, source, &former)? == indexed, indexed.components().count()),
-            false => (looks_moved_to(&record, &former, &folder), 0),
+            false if indexed.exists() => return None,
+            false => (looks_moved_to(&IndexRecord::open(collection, Some(&indexed), &former), &former, &folder), 0),
         };
         let time = record.metadata().and_then(|metadata| metadata.modified()).ok();
         is_same.then_some((depth, time, former))
     };
-    let records = std::fs::read_dir(own.parent()?).ok()?.flatten();
     // The nearest folder, and its last run.
-    records.filter_map(|entry| former(entry.path())).max().map(|(_, _, former)| former)
+    files(own.parent()).into_iter().filter_map(former).max().map(|(_, _, former)| former)
 }
 
-/// Whether the folder of `record`, which is gone, seems to have moved to `folder`: at least half of its files are there.
-fn looks_moved_to(record: &Path, prefix: &str, folder: &Path) -> bool {
-    let text = std::fs::read_to_string(record).ok();
-    let Some(record) = text.as_deref().and_then(parse) else { return false };
-    let file = |id: &String| {
-        let metadata = folder.join(id.strip_prefix(prefix)?).metadata().ok()?;
-        Some(PictureFile { id: id.clone(), stamp: (&metadata).into(), ..PictureFile::default() })
-    };
-    has_moved(&record, &record.indexed.keys().filter_map(file).collect::<Vec<_>>())
-}
-
-/// The prefix of the ids in a record; `None` if it is of another collection. The name of the record follows from both.
-fn prefix_of(record: &Path, collection: &Collection, folder: &Path) -> Option<String> {
-    let lines = BufReader::new(std::fs::File::open(record).ok()?).lines();
-    let (id, _) = lines.map_while(Result::ok).find_map(|line| IndexedFile::parse(&line))?;
-    let mut starts = (0..=id.len()).filter_map(|end| id.get(..end));
-    starts.find(|start| record_file(collection, folder, start).as_deref() == Some(record)).map(str::to_owned)
-}
-
-/// Takes over the record of a folder that is gone if at least half of its files are now in this folder, which has no
-/// record yet. Returns the former path. Blocks.
-pub(crate) fn take_over(
-    record: &mut IndexRecord,
-    collection: &Collection,
-    prefix: &str,
-    files: &[PictureFile],
-) -> Option<PathBuf> {
-    let own = record.file.clone().filter(|own| !own.exists() && record.indexed.is_empty())?;
-    for entry in std::fs::read_dir(own.parent()?).ok()?.flatten() {
-        let path = entry.path();
-        let Some(folder) = folder_of(&path).filter(|folder| !folder.exists()) else { continue };
-        if record_file(collection, &folder, prefix).as_ref() != Some(&path) {
-            continue;
-        }
-        let text = std::fs::read_to_string(&path).ok();
-        if let Some(found) = text.as_deref().and_then(parse).filter(|found| has_moved(found, files)) {
-            std::fs::rename(&path, &own).ok()?;
-            let before = std::mem::replace(record, found);
-            (record.file, record.folder, record.expiry) = (before.file, before.folder, before.expiry);
-            // It names the former path until then. If this fails, only the next renaming is not recognised.
-            let digest = std::mem::take(&mut record.collection_digest);
-            let _ = record.write(digest);
-            return Some(folder);
-        }
-    }
-    None
-}
-
-/// Whether at least half of the recorded files are among `files`, unchanged.
-fn has_moved(record: &IndexRecord, files: &[PictureFile]) -> bool {
-    let is_same = |file: &&PictureFile| {
-        record.indexed.get(&file.id).is_some_and(|known| {
-            known.stamp == file.stamp || (known.stamp.modified == 0 && known.stamp.bytes == file.stamp.bytes)
-        })
-    };
-    let same = files.iter().filter(is_same).count();
+/// Whether at least half of the files of a record are in `folder`, unchanged. This only chooses the prefix: a copy of
+/// some files looks the same, and must not get the right to delete the others.
+fn looks_moved_to(record: &IndexRecord, prefix: &str, folder: &Path) -> bool {
+    let stamp = |id: &str| Some(Stamp::from(&folder.join(id.strip_prefix(prefix)?).metadata().ok()?));
+    let same = record.indexed.iter().filter(|(id, file)| stamp(id) == Some(file.stamp)).count();
     same > 0 && same * 2 >= record.indexed.keys().filter(|id| frame_of(id).is_none()).count()
 }
 
-/// The folder that a record names in its third line.
-fn folder_of(record: &Path) -> Option<PathBuf> {
-    let line = BufReader::new(std::fs::File::open(record).ok()?).lines().nth(2)?.ok()?;
-    line.strip_prefix(FOLDER).map(PathBuf::from)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::indexing::Stamp;
-
-    #[test]
-    fn half_of_the_files_show_that_a_folder_has_moved() {
-        let file = |id: &str, bytes| PictureFile {
-            id: id.into(),
-            stamp: Stamp { bytes, modified: 7 },
-            ..PictureFile::default()
-        };
-        let all = [file("a", 1), file("b", 2), file("c", 3), file("d", 4)];
-        let indexed =
-            |file: &PictureFile| (file.id.clone(), IndexedFile::new(file.stamp, blake3::hash(file.id.as_bytes())));
-        let mut record = IndexRecord::default();
-        record.indexed.extend(all.iter().map(indexed));
-        assert!(has_moved(&record, &all[..2]) && !has_moved(&record, &all[..1]));
-        // Another camera has the same names.
-        assert!(!has_moved(&record, &["a", "b", "c", "d"].map(|id| file(id, 9))));
+/// Gives the records of the folder `from`, which need not exist any more, to the folder `to`. Returns whether there
+/// were any. Blocks.
+pub(crate) fn take_over(collection: &Collection, from: &Path, to: &Path) -> std::io::Result<bool> {
+    // `from` itself may be a link to the new place now.
+    let real = std::path::absolute(real_parent(from).join(from.file_name().unwrap_or_default()))?;
+    let records = files(records_folder(collection).as_deref()).into_iter().filter_map(|file| heading(&file));
+    let mut has_found = false;
+    for (prefix, folder) in records.filter(|(_, folder)| (folder == from || *folder == real) && folder != to) {
+        let former = IndexRecord::open(collection, Some(&folder), &prefix);
+        IndexRecord::open(collection, Some(to), &prefix).merge(former)?;
+        has_found = true;
     }
+    Ok(has_found)
 }

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::ids::id_of_url;
+use super::ids::{id_of, id_of_url};
 use super::kind;
 use super::left_out::LeftOutReason;
 use super::origin::Origin;
@@ -33,7 +33,8 @@ impl Source {
         }
         let urls: Vec<String> = paths.iter().filter(|path| is_url(path)).map(|p| p.display().to_string()).collect();
         match paths {
-            [folder] if folder.is_dir() => Ok(Self::Folder(folder.clone())),
+            // A link may be switched to another folder while this one is watched.
+            [folder] if folder.is_dir() => folder.canonicalize().map(Self::Folder).map_err(CliError::reading(folder)),
             [url] if is_bucket(url) => BackupLocation::parse(url).map(Self::Bucket).map_err(CliError::Usage),
             _ if !urls.is_empty() && urls.len() == paths.len() => Ok(Self::Urls(unique(urls), None)),
             paths => match paths.iter().find(|path| !path.is_file()) {
@@ -146,6 +147,8 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, na
         let path = format!("{bucket}/{text}").into();
         let file = PictureFile { id: String::new(), path, name: name.into(), stamp };
         listing.add(kind::of_name(name), &selection.prefix, name, file);
+    } else {
+        listing.others.push(id_of(&selection.prefix, name));
     }
 }
 
@@ -183,7 +186,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let [a, b] = ["a.jpg", "b.jpg"].map(|name| folder.path().join(name));
         [&a, &b].iter().for_each(|path| std::fs::write(path, "x").unwrap());
-        let root = folder.path().to_owned();
+        let root = folder.path().canonicalize().unwrap();
         assert_eq!(of(std::slice::from_ref(&root)).unwrap(), Source::Folder(root.clone()));
         let files = of(&[a.clone(), b.clone()]).unwrap();
         assert_eq!((&files, files.folder()), (&Source::Files(vec![a.clone(), b]), root.canonicalize().ok()));

@@ -1,6 +1,6 @@
 //! Counts what happened to the files.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use omma_client::ClientError;
@@ -11,6 +11,7 @@ use super::indexed_file::IndexedFile;
 use super::left_out::{Examples, LeftOut};
 use super::missing_images::MissingImages;
 use super::picture_file::Stamp;
+use crate::exit::is_unavailable;
 
 /// A file that is not in the collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +52,9 @@ pub(crate) struct Tally {
     /// Ids of images that were sent for this alone.
     pub(crate) to_reencode: HashSet<String>,
     /// Frames that were deleted because their film has changed.
-    pub(crate) old_frames: Examples,
+    pub(crate) old_frames: Vec<String>,
+    /// Ids of pictures and films that were not stored, because their images may be another folder's.
+    pub(crate) conflicts: Vec<String>,
     /// Images that were stored already.
     pub(crate) unchanged: u64,
     /// Images that have expired, and were not stored again.
@@ -61,9 +64,13 @@ pub(crate) struct Tally {
     /// Ids of pictures that were scaled down.
     pub(crate) scaled: BTreeSet<String>,
     pub(crate) failures: Vec<Failure>,
+    /// Ids of those failures that may pass without a change of the file's stamp.
+    pub(crate) unavailable: Vec<String>,
     pub(crate) unreadable: Vec<Unreadable>,
-    /// Files that were read or recognised, by id.
+    /// Files whose images are stored or have expired, by id.
     pub(crate) indexed: Vec<(String, IndexedFile)>,
+    /// Files that were sent, and that the server has not answered yet.
+    pub(crate) unanswered: HashMap<String, IndexedFile>,
     /// Pictures that were refused as too large, with the error.
     pub(crate) too_large: Vec<(String, ClientError)>,
     pub(crate) took: Duration,
@@ -86,6 +93,10 @@ pub(crate) struct Tally {
 impl Tally {
     /// Records the result of one image. Returns an error if all other images would meet it, too.
     pub(super) fn answered(&mut self, id: String, result: Result<PutEffect, ClientError>) -> Result<(), ClientError> {
+        // An image whose answer is late may have been stored.
+        if !result.as_ref().is_err_and(is_unavailable) {
+            self.indexed.extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
+        }
         match result {
             Ok(PutEffect::Unchanged) => self.unchanged += 1,
             Ok(PutEffect::Replaced) if self.to_reencode.contains(&id) => self.reencoded += 1,
@@ -105,7 +116,8 @@ impl Tally {
 
     /// Pictures and attributes that should be in the collection but are not.
     pub(crate) fn failed(&self) -> usize {
-        self.failures.len() + self.unreadable.len() + (self.odd_values.count + self.unmatched.count) as usize
+        let files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
+        files + (self.odd_values.count + self.unmatched.count) as usize
     }
 }
 

@@ -5,13 +5,13 @@ use omma_client::image_from_picture;
 use super::*;
 
 impl Place {
-    fn folder(&self, name: &str) -> PathBuf {
+    pub(super) fn folder(&self, name: &str) -> PathBuf {
         let path = self.disk.path().join(name);
         std::fs::create_dir_all(&path).unwrap();
         path
     }
 
-    fn rename(&self, from: &str, to: &str) {
+    pub(super) fn rename(&self, from: &str, to: &str) {
         std::fs::rename(self.disk.path().join(from), self.disk.path().join(to)).unwrap();
     }
 
@@ -26,7 +26,7 @@ impl Place {
     }
 }
 
-fn set(ids: &[&str]) -> BTreeSet<String> {
+pub(super) fn set(ids: &[&str]) -> BTreeSet<String> {
     ids.iter().map(|id| (*id).to_owned()).collect()
 }
 
@@ -49,20 +49,20 @@ async fn an_empty_folder_deletes_nothing() {
 async fn a_missing_disk_below_the_folder_deletes_nothing() {
     let place = Place::new().await;
     place.folder("album/usb/2024");
-    place.folder("album/inbox");
-    for name in ["a.jpg", "b.jpg", "c.jpg", "usb/2024/d.jpg", "inbox/e.jpg"] {
+    for name in ["a.jpg", "b.jpg", "c.jpg", "usb/2024/d.jpg"] {
         place.write(name, name);
     }
     place.run(&["index", "album"]).await;
     std::fs::remove_dir_all(place.disk.path().join("album/usb")).unwrap();
     place.folder("album/usb");
-    // What was moved is elsewhere.
-    place.rename("album/inbox/e.jpg", "album/e.jpg");
+    // Neither a hidden file nor a copy of its picture shows that the disk is there.
+    place.write("usb/.DS_Store", "litter");
+    place.write("e.jpg", "usb/2024/d.jpg");
     let output = finished(place.omma(&["index", "album", "--prune"])).await;
     let said = text(&output.stdout);
     assert_eq!(place.ids(), set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg", "usb/2024/d.jpg"]), "{said}");
-    assert!(said.contains("their folder is there but empty: 1 image: usb/2024/d.jpg"), "{said}");
-    std::fs::remove_dir(place.disk.path().join("album/usb")).unwrap();
+    assert!(said.contains("their folder is there but has no pictures: 1 image: usb/2024/d.jpg"), "{said}");
+    std::fs::remove_dir_all(place.disk.path().join("album/usb")).unwrap();
     place.run(&["index", "album", "--prune"]).await;
     assert_eq!(place.ids(), set(&["a.jpg", "b.jpg", "c.jpg", "e.jpg"]));
 }
@@ -78,21 +78,13 @@ async fn a_watched_folder_replaces_no_other_cameras_pictures() {
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
     tokio::task::block_in_place(|| lines.find(|line| line.starts_with("Watching"))).unwrap();
     std::fs::write(other.join("IMG_1.jpg"), "zzzz").unwrap();
-    // Without an end it would watch for ever.
-    let ended = tokio::time::timeout(Duration::from_secs(20), async {
-        while child.try_wait().unwrap().is_none() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    });
-    if ended.await.is_err() {
-        child.kill().unwrap();
-    }
-    let output = child.wait_with_output().unwrap();
-    let why = text(&output.stderr);
-    assert!(
-        output.status.code() == Some(1) && why.contains("another folder") && why.contains("--prefix other/"),
-        "{why}"
-    );
+    let why = tokio::task::block_in_place(|| lines.next()).unwrap();
+    assert!(why.contains("another folder") && why.contains("--replace"), "{why}");
+    // It goes on with other files.
+    std::fs::write(other.join("IMG_2.jpg"), "yyyy").unwrap();
+    tokio::task::block_in_place(|| lines.find(|line| line.contains("1 new"))).unwrap();
+    signal(&child, "-INT");
+    assert_eq!(child.wait().unwrap().code(), Some(1));
     assert_eq!(place.run(&["index", "album"]).await.0["unchanged"], 1);
 }
 
@@ -109,8 +101,12 @@ async fn writes_of_others_during_a_run_are_noticed_by_the_next() {
     place.put("000.jpg", b"other");
     assert!(place.ids().len() < 900, "it was too quick");
     tokio::task::spawn_blocking(move || child.wait().unwrap()).await.unwrap();
+    for _ in 0..2 {
+        let (report, code) = place.run(&["index", "album"]).await;
+        assert_eq!((some(&report, &["replaced", "conflicts"]), code), (json!([0, ["000.jpg"]]), Some(1)), "{report}");
+    }
     for (replaced, unchanged) in [(1, 899), (0, 900), (0, 900)] {
-        let (report, _) = place.run(&["index", "album"]).await;
+        let (report, _) = place.run(&["index", "album", "--replace"]).await;
         assert_eq!(some(&report, &["replaced", "unchanged"]), json!([replaced, unchanged]), "{report}");
     }
 }
@@ -194,7 +190,7 @@ async fn an_image_that_has_expired_is_not_stored_again() {
     assert_eq!(place.run(&["index", "moved"]).await.0["expired"], 1);
     place.rename("moved", "album");
     let said = text(&finished(place.omma(&["index", "album", "--attributes", "table.csv"])).await.stdout);
-    assert!(said.contains("expired, and not stored again: 1 image: a.jpg"), "{said}");
+    assert!(said.contains("expired or deleted, and not stored again: 1 image: a.jpg"), "{said}");
     place.rename("album/a.jpg", "album/d.jpg");
     assert_eq!(place.run(&["index", "album"]).await.0["expired"], 1);
     // A later time or another picture makes it a new image.
@@ -202,7 +198,8 @@ async fn an_image_that_has_expired_is_not_stored_again() {
     table("2100-01-01");
     assert_eq!(place.run(&["index", "album", "--attributes", "table.csv"]).await.0["created"], 1);
     place.server.state.lock().store.delete("photos", &["a.jpg".to_owned()]).unwrap();
-    assert_eq!(place.run(&["index", "album"]).await.0["created"], 1, "it was deleted before its time");
+    assert_eq!(place.run(&["index", "album"]).await.0["expired"], 1, "another client may have set an earlier time");
+    assert_eq!(place.run(&["index", "album", "--include-expired"]).await.0["created"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -222,22 +219,6 @@ async fn a_part_of_a_folder_has_the_ids_of_the_whole() {
     place.remove("2024/b.jpg");
     place.run(&["index", "album/2024", "--prune"]).await;
     assert_eq!(place.ids(), set(&["a.jpg", "2024/may/c.jpg"]));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_renamed_folder_is_the_same() {
-    let place = Place::new().await;
-    for name in ["a.jpg", "b.jpg", "c.jpg"] {
-        place.write(name, name);
-    }
-    place.run(&["index", "album"]).await;
-    place.remove("b.jpg");
-    place.rename("album", "pictures");
-    place.run(&["index", "pictures"]).await;
-    place.rename("pictures", "again");
-    place.run(&["index", "again"]).await;
-    place.run(&["index", "again", "--prune"]).await;
-    assert_eq!(place.ids(), set(&["a.jpg", "c.jpg"]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -322,29 +303,6 @@ async fn only_changes_are_looked_up() {
     assert_eq!(some(&report, &["replaced", "unchanged", "gone"]), json!([1, 599, []]), "{report}");
     let looked_up = place.server.state.lock().looked_up - before;
     assert!(looked_up < 10, "{looked_up}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_machine_may_index_edited_pictures() {
-    let place = Place::new().await;
-    let (old, edited, other) = ("a".repeat(90), format!("{}z", "a".repeat(90)), "z".repeat(90));
-    for name in ["a.jpg", "b.jpg", "c.jpg"] {
-        place.write(name, format!("{old}{name}"));
-    }
-    place.run(&["index", "album"]).await;
-    let index_elsewhere = async |machine: &str, picture: &str| {
-        for name in ["a.jpg", "b.jpg", "c.jpg"] {
-            place.write(name, format!("{picture}{name}"));
-        }
-        let mut command = place.omma(&["index", "album"]);
-        command.env("OMMA_CACHE", place.disk.path().join(machine));
-        let output = finished(command).await;
-        (output.status.code(), text(&output.stdout) + &text(&output.stderr))
-    };
-    let (code, said) = index_elsewhere("second", &edited).await;
-    assert!(code == Some(0) && said.contains("3 replaced"), "{said}");
-    let (code, said) = index_elsewhere("third", &other).await;
-    assert!(code == Some(1) && said.contains("photos has 3 other pictures with the same ids, such as a.jpg"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -36,6 +36,8 @@ pub struct Faults {
     pub disk_full: bool,
     /// Never answer ingested images.
     pub silent: bool,
+    /// Take this many more ingested images. Then leave the stream open without reading it.
+    pub stall_after: Option<usize>,
 }
 
 /// State that the services share.
@@ -47,6 +49,8 @@ pub struct State {
     pub arrivals: Vec<(String, String)>,
     /// How often each image has arrived.
     pub tries: HashMap<String, u32>,
+    /// A stream has met `stall_after`.
+    pub has_stalled: bool,
     /// Ids of batch_get_images.
     pub looked_up: usize,
     /// Most ingested images that were unanswered at once.
@@ -57,6 +61,15 @@ pub struct State {
     pub draining: Option<(u64, bool)>,
     pub moves_paused: bool,
     pub slot_moves: Vec<omma_proto::v1::SlotMove>,
+}
+
+impl State {
+    /// Counts an ingested image, and returns whether its stream stalls instead of taking it.
+    fn stalls(&mut self) -> bool {
+        self.has_stalled = self.faults.stall_after == Some(0);
+        self.faults.stall_after = self.faults.stall_after.map(|left| left.saturating_sub(1));
+        self.has_stalled
+    }
 }
 
 /// Locked only briefly, and never across an await.

@@ -318,6 +318,9 @@ impl ImageService for Shared {
             let collection = first.collection.clone();
             let (mut next, mut answered) = (Some(first), 0);
             while let Some(request) = next {
+                if shared.lock().stalls() {
+                    return responses.closed().await;
+                }
                 let response = ingest_one(&shared, &collection, request);
                 if break_after == Some(answered) {
                     // The image may have been stored, but the answer is lost.

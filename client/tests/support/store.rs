@@ -35,6 +35,7 @@ struct Stored {
 #[derive(Debug, Default)]
 pub struct Store {
     collections: BTreeMap<String, (Collection, BTreeMap<String, Stored>)>,
+    aliases: HashMap<String, String>,
     effects: HashMap<String, PutEffect>,
     next_uid: u64,
     pub applied: u64,
@@ -54,6 +55,7 @@ impl Store {
         let collection = Collection {
             name: name.into(),
             uid: self.next_uid,
+            create_time: Some(std::time::SystemTime::now().into()),
             vector_space: Some(space_asked.unwrap_or_else(space)),
             ..Collection::default()
         };
@@ -61,7 +63,13 @@ impl Store {
         Ok(collection)
     }
 
+    /// Only `get` knows aliases: a run that writes through one would follow a switch.
+    pub fn set_alias(&mut self, name: &str, collection: &str) {
+        self.aliases.insert(name.into(), collection.into());
+    }
+
     pub fn get(&self, name: &str) -> Result<Collection, ApiError> {
+        let name = self.aliases.get(name).map_or(name, String::as_str);
         let (collection, images) = self.collections.get(name).ok_or_else(|| no_collection(name))?;
         let mut hasher = blake3::Hasher::new();
         for (id, image) in images {

@@ -1,8 +1,8 @@
 //! Reads frames of films with `ffmpeg`: one every two seconds and one at each cut. Frames that look like the one before
 //! them are left out.
 //!
-//! A process decodes one film at a time and waits until its frames are taken, so that memory stays bounded. It may only
-//! open local files: a playlist with the name of a film could name addresses.
+//! A process decodes one film at a time and waits until its frames are taken, so that memory stays bounded. It reads
+//! one file, of a listed format, within a time limit.
 
 mod frame;
 mod messages;
@@ -10,13 +10,25 @@ mod messages;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::io::BufReader;
 use tokio::process::{Child, ChildStdout, Command};
+use tokio::time::timeout;
 
 use frame::{FrameSignature, RawFrame};
 use messages::Messages;
+
+use crate::text::duration;
+
+/// The formats that ffmpeg may read, by its names. It recognises a format by the content, so a playlist with the name of
+/// a film could make it read other files, or wait for ever. None of these formats opens a second file.
+const FORMATS: &str = "mov,matroska,avi,asf,flv,mpeg,mpegts,mpegvideo,m4v,h264,hevc,ogg,mxf";
+/// What ffmpeg says of other formats.
+const OTHER_FORMAT: &str = "not on whitelist";
+/// Longest time that ffmpeg may take for one frame, which stands for two seconds of a film.
+const STALL: Duration = Duration::from_secs(60);
 
 /// Chooses frames and logs their times. A cut changes 30 % of the picture. Cuts are looked for in 8 frames a second, of
 /// at most 512 pixels on the shorter side: comparing all frames in full size would take longer than decoding them.
@@ -28,6 +40,8 @@ const FILTER: &str = "select='isnan(prev_selected_t)+gt(floor(t*8),floor(prev_se
 pub(crate) struct Ffmpeg {
     /// Older than 5.1: an option has another name.
     is_old: bool,
+    /// Longest time that it may take for one film. The time in which it waits for the server does not count.
+    limit: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -38,10 +52,12 @@ pub(crate) struct Frame {
 }
 
 impl Ffmpeg {
-    pub(crate) async fn find() -> Option<Self> {
-        let asked = Command::new("ffmpeg").arg("-version").stdin(Stdio::null()).output().await.ok()?;
+    /// `None` if ffmpeg is not installed. `limit`: the longest time that it may take for one film.
+    pub(crate) async fn find(limit: Duration) -> Option<Self> {
+        let asking = Command::new("ffmpeg").arg("-version").stdin(Stdio::null()).kill_on_drop(true).output();
+        let asked = timeout(STALL, asking).await.ok()?.ok()?;
         let text = String::from_utf8_lossy(&asked.stdout).into_owned();
-        asked.status.success().then(|| Self { is_old: is_old(&text) })
+        asked.status.success().then(|| Self { is_old: is_old(&text), limit })
     }
 
     pub(super) fn open(self, path: &Path) -> Result<Film, String> {
@@ -49,7 +65,7 @@ impl Ffmpeg {
         url.push(path);
         let mut command = Command::new("ffmpeg");
         command.args(["-hide_banner", "-nostdin", "-nostats", "-loglevel", "level+info"]);
-        command.args(["-protocol_whitelist", "file", "-i"]).arg(url);
+        command.args(["-protocol_whitelist", "file", "-format_whitelist", FORMATS, "-i"]).arg(url);
         // A capital V: not the cover of a song.
         command.args(["-map", "0:V:0", "-an", "-sn", "-dn", "-vf", FILTER]);
         command.args(if self.is_old { ["-vsync", "passthrough"] } else { ["-fps_mode", "passthrough"] });
@@ -64,6 +80,7 @@ impl Ffmpeg {
             frames: BufReader::with_capacity(64 << 10, frames),
             messages: Messages::of(log),
             last: None,
+            time_left: self.limit,
         })
     }
 }
@@ -87,14 +104,13 @@ pub(super) struct Film {
     messages: Messages,
     /// The last frame: its time and its signature.
     last: Option<(f64, FrameSignature)>,
+    time_left: Duration,
 }
 
 impl Film {
     /// The next frame that differs from the one before; `None` at the end. An error says why the rest cannot be read.
     pub(super) async fn next(&mut self) -> Result<Option<Frame>, String> {
-        while let Some(raw) = RawFrame::read(&mut self.frames).await? {
-            let second =
-                tenths(self.messages.times.recv().await.ok_or("ffmpeg does not say when its frames are shown")?);
+        while let Some((raw, second)) = self.read_in_time().await? {
             let last = self.last.take();
             let encode = move || {
                 let signature = raw.signature();
@@ -110,11 +126,32 @@ impl Film {
                 return Ok(Some(Frame { second, jpeg }));
             }
         }
+        Ok(None)
+    }
+
+    async fn read_in_time(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
+        let (begun, limit) = (Instant::now(), self.time_left.min(STALL));
+        let read = timeout(limit, self.read()).await;
+        self.time_left = self.time_left.saturating_sub(begun.elapsed());
+        match read {
+            Ok(read) if !self.time_left.is_zero() => read,
+            _ if limit < STALL => Err("takes ffmpeg too long (--film-timeout allows more time)".into()),
+            _ => Err(format!("makes ffmpeg hang: there was no frame for {}", duration(STALL))),
+        }
+    }
+
+    /// The next frame and its second; `None` if the process has ended without an error.
+    async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
+        if let Some(raw) = RawFrame::read(&mut self.frames).await? {
+            let second = self.messages.times.recv().await.ok_or("ffmpeg does not say when its frames are shown")?;
+            return Ok(Some((raw, tenths(second))));
+        }
         let ended = self.process.wait().await.map_err(|e| e.to_string())?;
         let error = self.messages.first_error().await.unwrap_or_else(|| ended.to_string());
         match self.last {
             Some(_) if ended.success() => Ok(None),
             Some(_) => Err(format!("can only be read in part: {error}")),
+            None if error.contains(OTHER_FORMAT) => Err("is not a film of a known format".into()),
             None => Err(format!("has no frames that ffmpeg can read: {error}")),
         }
     }

@@ -2,6 +2,8 @@ use std::process::Command;
 
 use super::*;
 
+const HOUR: Duration = Duration::from_secs(3600);
+
 /// Makes a film with three scenes: five seconds of one colour, three of a moving pattern, two of another colour.
 fn film(path: &Path) {
     let source = "color=red:s=320x180:r=25:d=5[a];testsrc=s=320x180:r=25:d=3[b];color=blue:s=320x180:r=25:d=2[c];\
@@ -23,7 +25,7 @@ async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
 
 #[tokio::test]
 async fn a_frame_every_two_seconds_and_at_each_cut() {
-    let Some(ffmpeg) = Ffmpeg::find().await else { return println!("SKIPPED: ffmpeg is not installed") };
+    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return println!("SKIPPED: ffmpeg is not installed") };
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a film: 100%.mp4");
     film(&path);
@@ -35,8 +37,47 @@ async fn a_frame_every_two_seconds_and_at_each_cut() {
     std::fs::write(&path, &whole[..whole.len() / 2]).unwrap();
     let (seconds, ended) = read(ffmpeg, &path).await;
     assert!(seconds.is_empty() && ended.as_ref().is_err_and(|why| why.contains("moov atom")), "{ended:?}");
-    std::fs::write(&path, "#EXTM3U\n#EXTINF:1,\nhttp://127.0.0.1:1/a.ts\n").unwrap();
-    assert!(read(ffmpeg, &path).await.1.is_err());
+}
+
+#[tokio::test]
+async fn only_one_file_of_a_listed_format_is_read() {
+    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return println!("SKIPPED: ffmpeg is not installed") };
+    let folder = tempfile::tempdir().unwrap();
+    let names = ["mp4", "mov", "mkv", "avi", "wmv", "flv", "mpg", "vob", "m2v", "ts", "m2ts", "mxf"];
+    let paths = names.map(|extension| folder.path().join(format!("secret.{extension}")));
+    let mut make = Command::new("ffmpeg");
+    make.args(["-v", "error", "-f", "lavfi", "-i", "testsrc=s=64x64:r=25:d=1"]).args(&paths);
+    assert!(make.status().unwrap().success());
+    for path in &paths {
+        let (seconds, ended) = read(ffmpeg, path).await;
+        assert!(!seconds.is_empty() && ended.is_ok(), "{}: {ended:?}", path.display());
+    }
+    let secret = paths[0].display();
+    let hls = |seconds| format!("#EXTM3U\n#EXT-X-TARGETDURATION:{seconds}\n#EXTINF:{seconds},\n{secret}\n");
+    let dash = format!(
+        r#"<MPD xmlns="urn:mpeg:dash:schema:mpd:2011" profiles="urn:mpeg:dash:profile:isoff-on-demand:2011" type="static"
+        mediaPresentationDuration="PT1S"><Period><AdaptationSet mimeType="video/mp4"><Representation id="1" bandwidth="1">
+        <BaseURL>file:{secret}</BaseURL></Representation></AdaptationSet></Period></MPD>"#
+    );
+    let concat = "ffconcat version 1.0\nfile secret.mp4\n".to_owned();
+    // Without its last line, a playlist of HLS is live, and never ends.
+    for playlist in [hls(1) + "#EXT-X-ENDLIST\n", dash, concat, hls(2_000_000)] {
+        let path = folder.path().join("playlist.mp4");
+        std::fs::write(&path, &playlist).unwrap();
+        let (seconds, ended) = read(ffmpeg, &path).await;
+        assert!(seconds.is_empty() && ended.as_ref().is_err_and(|why| !why.contains("hang")), "{playlist}: {ended:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_film_that_never_ends_fails() {
+    let limit = Duration::from_millis(200);
+    let Some(ffmpeg) = Ffmpeg::find(limit).await else { return println!("SKIPPED: ffmpeg is not installed") };
+    let folder = tempfile::tempdir().unwrap();
+    let pipe = folder.path().join("pipe.mp4");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let (_, ended) = read(ffmpeg, &pipe).await;
+    assert!(ended.as_ref().is_err_and(|why| why.contains("--film-timeout")), "{ended:?}");
 }
 
 #[test]

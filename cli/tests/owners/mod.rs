@@ -1,0 +1,106 @@
+//! Whose image is it? Without a record that says so, `omma index` keeps the image and names the flag that decides.
+
+use super::folders::{film, set};
+use super::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_moved_folder_gets_its_images_with_a_flag() {
+    let place = Place::new().await;
+    for name in ["a.jpg", "b.jpg", "c.jpg", "d.jpg"] {
+        place.write(name, name);
+    }
+    place.run(&["index", "album"]).await;
+    place.remove("b.jpg");
+    place.rename("album", "pictures");
+    // This may as well be a selection of copies, while the disk with the album is unplugged.
+    assert_eq!(place.run(&["index", "pictures", "--prune"]).await.0["deleted"], 0);
+    std::fs::remove_file(place.disk.path().join("pictures/c.jpg")).unwrap();
+    std::fs::write(place.disk.path().join("pictures/a.jpg"), "edited").unwrap();
+    let output = finished(place.omma(&["index", "pictures", "--prune"])).await;
+    let said = text(&output.stdout);
+    assert_eq!(
+        (output.status.code(), place.ids().len(), said.matches("--moved-from").count()),
+        (Some(1), 4, 2),
+        "{said}"
+    );
+    let (report, code) = place.run(&["index", "pictures", "--prune", "--moved-from", "album/"]).await;
+    assert_eq!((&report["replaced"], code, place.ids()), (&json!(1), Some(0), set(&["a.jpg", "d.jpg"])), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_folder_that_loses_a_picture_deletes_its_image() {
+    let place = Place::new().await;
+    let other = place.folder("other");
+    for name in ["logo.jpg", "a.jpg"] {
+        place.write(name, name);
+        std::fs::write(other.join(name), name).unwrap();
+    }
+    for folder in ["album", "other"] {
+        place.run(&["index", folder]).await;
+    }
+    for (folder, deleted) in [("album", 0), ("other", 1)] {
+        std::fs::remove_file(place.disk.path().join(folder).join("logo.jpg")).unwrap();
+        assert_eq!(place.run(&["index", folder, "--prune"]).await.0["deleted"], deleted, "{folder}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_machine_replaces_edited_pictures_only_with_a_flag() {
+    let place = Place::new().await;
+    for name in ["a.jpg", "b.jpg", "c.jpg"] {
+        place.write(name, name);
+    }
+    place.run(&["index", "album"]).await;
+    place.write("b.jpg", "b.jpg, edited");
+    std::fs::remove_dir_all(place.disk.path().join("cache")).unwrap();
+    let output = finished(place.omma(&["index", "album"])).await;
+    let why = text(&output.stderr);
+    assert!(output.status.code() == Some(1) && why.contains("such as b.jpg") && why.contains("--replace"), "{why}");
+    assert_eq!(place.run(&["index", "album", "--replace"]).await.0["replaced"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_film_touches_only_its_own_frames() {
+    let place = Place::new().await;
+    let scenes = |path: &str, second: &str| {
+        let source = format!("color=red:s=64x64:r=5:d=2[a];{second}[b];[a][b]concat");
+        film(&place.disk.path().join(path), &[&source, "-c:v", "mpeg4"])
+    };
+    for name in ["clip.mp4#t=12.0.jpg", "clip.mp4#t=12.0", "clip.mp4#t=0.0"] {
+        place.write(name, [b"\xFF\xD8\xFF", name.as_bytes()].concat());
+    }
+    place.run(&["index", "album"]).await;
+    if !scenes("album/clip.mp4", "color=blue:s=64x64:r=5:d=2") {
+        return println!("SKIPPED: ffmpeg is not installed");
+    }
+    let (report, _) = place.run(&["index", "album", "--prune"]).await;
+    assert_eq!((some(&report, &["created", "replaced"]), place.ids().len()), (json!([2, 0]), 5), "{report}");
+
+    // A copy of the film has the same frames. Another film only begins alike.
+    let (ids, other) = (place.ids(), place.folder("other"));
+    std::fs::copy(place.disk.path().join("album/clip.mp4"), other.join("clip.mp4")).unwrap();
+    let (report, code) = place.run(&["index", "other"]).await;
+    assert_eq!((&report["unchanged"], code), (&json!(2), Some(0)), "{report}");
+    assert!(scenes("other/clip.mp4", "testsrc=s=64x64:r=5:d=6"));
+    let (report, code) = place.run(&["index", "other", "--prune"]).await;
+    assert_eq!((&report["conflicts"], code, place.ids()), (&json!(["clip.mp4"]), Some(1), ids), "{report}");
+    assert_eq!(place.run(&["index", "other", "--replace"]).await.0["replaced"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_expired_image_stays_away_after_its_disk_was_unplugged() {
+    let place = Place::new().await;
+    place.folder("album/usb");
+    for name in ["a.jpg", "usb/b.jpg"] {
+        place.write(name, name);
+    }
+    place.run(&["index", "album"]).await;
+    place.server.state.lock().store.set_expiry("photos", "until");
+    place.server.state.lock().store.delete("photos", &["usb/b.jpg".to_owned()]).unwrap();
+    place.rename("album/usb", "away");
+    place.folder("album/usb");
+    place.run(&["index", "album", "--prune"]).await;
+    place.rename("away", "album/usb");
+    let (report, _) = place.run(&["index", "album"]).await;
+    assert_eq!(some(&report, &["created", "expired"]), json!([0, 1]), "{report}");
+}
