@@ -84,7 +84,6 @@ impl Omma {
     ) -> Result<Vec<Image>, ClientError> {
         let request = BatchGetImagesRequest {
             collection: collection.to_owned(),
-            collection_uid: 0,
             ids,
             include_embedding: options.include_embedding,
             include_thumbnail: options.include_thumbnail,

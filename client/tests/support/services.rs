@@ -368,7 +368,7 @@ impl ImageService for Shared {
         for id in &r.ids {
             images.extend(state.store.image(&r.collection, id, r.include_embedding)?);
         }
-        Ok(Response::new(BatchGetImagesResponse { images, ..Default::default() }))
+        Ok(Response::new(BatchGetImagesResponse { images }))
     }
 
     async fn delete_images(

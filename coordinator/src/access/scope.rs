@@ -59,7 +59,7 @@ scopes! {
     GetCollectionRequest => CollectionOrAlias(name),
     PutImagesRequest => CollectionOrAlias(collection),
     GetImageRequest => CollectionOrAlias(collection),
-    BatchGetImagesRequest => of(collection, collection_uid),
+    BatchGetImagesRequest => CollectionOrAlias(collection),
     DeleteImagesRequest => of(collection, collection_uid),
     ListImagesRequest => CollectionOrAlias(collection),
     CountImagesRequest => CollectionOrAlias(collection),

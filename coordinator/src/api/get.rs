@@ -44,7 +44,7 @@ pub(super) async fn batch_get_images(
     validate::image_ids(&request.ids, &context.coordinator.limits)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    Ok(pb::BatchGetImagesResponse { images: images(reader, &request).await?, collection_uid: collection.entry.uid })
+    Ok(pb::BatchGetImagesResponse { images: images(reader, &request).await? })
 }
 
 /// The embedding of a stored image.

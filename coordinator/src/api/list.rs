@@ -13,6 +13,7 @@ use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use super::{filter, pages, validate};
+use crate::access::Scope;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
@@ -45,13 +46,19 @@ pub(super) async fn list_images(
         Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
         _ => {}
     }
-    let (token, list) = (pages::read_token("ListImages", &request.page_token)?, hash_of_list(&request, &collection));
-    let after = if token.is_empty() { Some(&token[..]) } else { token.strip_prefix(&list) };
-    let after = after.map(Bytes::copy_from_slice).ok_or_else(|| {
-        let problem = "is not one that ListImages returned for the same collection, filter, prefix and order; if an \
-                       alias was switched meanwhile, begin again";
-        ApiError::field("page_token", problem)
-    })?;
+    let (token, list) = (pages::read_token("ListImages", &request.page_token)?, hash_of_list(&request));
+    // A token is the hash, the collection's uid, and the last sort key.
+    let (collection, after) = match token.strip_prefix(&list).and_then(<[u8]>::split_first_chunk) {
+        None if token.is_empty() => (collection, Bytes::new()),
+        None => {
+            let problem = "is not one that ListImages returned for the same collection, filter, prefix and order";
+            return Err(ApiError::field("page_token", problem));
+        }
+        Some((uid, after)) => {
+            let first = context.collection(Scope::Pinned(&request.collection, u64::from_be_bytes(*uid))).await?;
+            (first, Bytes::copy_from_slice(after))
+        }
+    };
     let count = pages::size(request.page_size)?;
     let request = node::ListGroupRequest {
         filter: request.filter.clone(),
@@ -66,16 +73,17 @@ pub(super) async fn list_images(
     let found = GroupReader { context: &context, collection: &collection, freshness: &freshness }.all(&request, false);
     let found = found.await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
     let (images, next) = merge_pages(found, count);
-    let next_page_token = next.map(|next| pages::write_token(&[&list, &next[..]].concat())).unwrap_or_default();
+    let uid = collection.entry.uid.to_be_bytes();
+    let next_page_token = next.map(|next| pages::write_token(&[&list, &uid[..], &next].concat())).unwrap_or_default();
     Ok(pb::ListImagesResponse { images, next_page_token })
 }
 
-/// A short hash of the collection, filter, prefix and order: a page token is valid only for the same list.
-fn hash_of_list(request: &pb::ListImagesRequest, collection: &Collection) -> [u8; 4] {
-    let pb::ListImagesRequest { filter, id_prefix, order, .. } = request.clone();
-    let list = pb::ListImagesRequest { filter, id_prefix, order, ..Default::default() };
+/// A short hash of the collection's name, filter, prefix and order: a page token is valid only for the same list.
+fn hash_of_list(request: &pb::ListImagesRequest) -> [u8; 4] {
+    let pb::ListImagesRequest { collection, filter, id_prefix, order, .. } = request.clone();
+    let list = pb::ListImagesRequest { collection, filter, id_prefix, order, ..Default::default() };
     let mut short = [0; 4];
-    let list = [&[SORT_KEY_FORMAT][..], &collection.entry.uid.to_be_bytes(), &list.encode_to_vec()].concat();
+    let list = [&[SORT_KEY_FORMAT][..], &list.encode_to_vec()].concat();
     short.copy_from_slice(&blake3::hash(&list).as_bytes()[..4]);
     short
 }

@@ -247,7 +247,6 @@ pub(super) async fn get_many(call: Call) -> Answer {
             ids,
             include_embedding: embedding,
             include_thumbnail: thumbnail,
-            collection_uid: 0,
             consistency: rest_request.consistency()?,
             session_tokens: rest_request.session_tokens()?,
         })

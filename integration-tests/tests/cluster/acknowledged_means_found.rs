@@ -79,6 +79,7 @@ async fn send(sender: mpsc::Sender<IngestImagesRequest>, writer: u64, vectors: V
             sequence: i as u64,
             image: Some(vector_image(&format!("w{writer}-{i}"), vector)),
             request_id: request_id(),
+            ..Default::default()
         };
         if sender.send(request).await.is_err() {
             return;

@@ -103,7 +103,7 @@ async fn nothing_is_lost(cluster: &Cluster, acknowledged: &[Acknowledged]) -> Re
 }
 
 fn drain_request(cluster: &Cluster, node: usize) -> Result<DrainNodeRequest> {
-    Ok(DrainNodeRequest { node: cluster.shard_address(node)?.to_owned() })
+    Ok(DrainNodeRequest { node: cluster.shard_address(node)?.to_owned(), ..Default::default() })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,7 +124,7 @@ async fn a_node_joins_another_is_drained_and_can_go() -> Result<()> {
             let mut client = cluster.client()?.cluster();
             let moves = client.list_moves(ListMovesRequest::default()).await?.into_inner().moves;
             ensure!(!moves.is_empty(), "no replica is on its way");
-            client.pause_moves(PauseMovesRequest {}).await?;
+            client.pause_moves(PauseMovesRequest { ..Default::default() }).await?;
             Ok(())
         })
         .await?;
@@ -135,8 +135,9 @@ async fn a_node_joins_another_is_drained_and_can_go() -> Result<()> {
     ingest.wait_for(50, RESUME).await?;
     cluster.restart(driver)?;
     ensure!(node_status(&cluster, &cluster.status().await?, 0)?.replica_count > 0, "paused moves went on");
-    let resume =
-        async |cluster: &Cluster, _| Ok(cluster.client()?.cluster().resume_moves(ResumeMovesRequest {}).await?);
+    let resume = async |cluster: &Cluster, _| {
+        Ok(cluster.client()?.cluster().resume_moves(ResumeMovesRequest { ..Default::default() }).await?)
+    };
     cluster.wait_until("resumed", RESUME, resume).await?;
     let begin = Instant::now();
     cluster
@@ -152,7 +153,7 @@ async fn a_node_joins_another_is_drained_and_can_go() -> Result<()> {
     ensure!(said.replicas.iter().all(|r| r.group_id == 0 && !r.voter_ids.contains(&said.node_id)), "{said:?}");
 
     cluster.kill(0)?;
-    client.cluster().remove_node(RemoveNodeRequest { node: said.node_id.to_string() }).await?;
+    client.cluster().remove_node(RemoveNodeRequest { node: said.node_id.to_string(), ..Default::default() }).await?;
     ingest.wait_for(100, RESUME).await?;
     let acknowledged = ingest.finish().await?;
     at_rest(&cluster, &[1, 2, joined]).await?;

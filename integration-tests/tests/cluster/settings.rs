@@ -27,7 +27,8 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
         client.store(name, vec![vector_image(name, target.clone())], PATIENCE).await?;
     }
     let set = async |collection: &str| {
-        let request = SetAliasRequest { name: "alias-live".into(), collection: collection.into() };
+        let request =
+            SetAliasRequest { name: "alias-live".into(), collection: collection.into(), ..Default::default() };
         Ok::<_, anyhow::Error>(client.collections().set_alias(request).await?)
     };
     for round in 0..20 {
@@ -36,7 +37,7 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
         let found = client.search("alias-live", by_vector(&target), 3).await?;
         ensure!(ids(&found) == [now], "round {round}: {found:?}");
     }
-    let delete = DeleteCollectionRequest { name: versions[1].into() };
+    let delete = DeleteCollectionRequest { name: versions[1].into(), ..Default::default() };
     let refused = client.collections().delete_collection(delete.clone()).await.err().context("it has an alias")?;
     ensure!(reason_of(&refused) == Some(Reason::CollectionInUse), "{refused:?}");
     set(versions[0]).await?;
@@ -49,8 +50,12 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
     const COLLECTION: &str = "expiry";
     let client = Cluster::shared().await?.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let request =
-        UpdateCollectionRequest { name: COLLECTION.into(), expiry_attribute: Some("until".into()), picture_url: None };
+    let request = UpdateCollectionRequest {
+        name: COLLECTION.into(),
+        expiry_attribute: Some("until".into()),
+        picture_url: None,
+        ..Default::default()
+    };
     client.collections().update_collection(request).await?;
     let mut rng = generator(seed("expiry"), 0);
     let target = unit_vector(&mut rng, DIMENSION);

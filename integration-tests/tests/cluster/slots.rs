@@ -40,7 +40,7 @@ const BATCH: usize = 20;
 pub(crate) async fn set_groups(client: &Client, groups: u32) -> Result<()> {
     retrying("SetGroupCount", REST, || {
         let mut client = client.cluster();
-        async move { client.set_group_count(SetGroupCountRequest { group_count: groups }).await }
+        async move { client.set_group_count(SetGroupCountRequest { group_count: groups, ..Default::default() }).await }
     })
     .await?;
     Ok(())
@@ -156,7 +156,12 @@ impl Repeats {
             let second = put(images(1, BATCH / 2));
             ensure!(effects(client, &second).await? == [PutEffect::Replaced; BATCH / 2]);
             let ids = (BATCH / 2..BATCH).map(id).collect();
-            let delete = DeleteImagesRequest { collection: collection.clone(), ids, request_id: request_id() };
+            let delete = DeleteImagesRequest {
+                collection: collection.clone(),
+                ids,
+                request_id: request_id(),
+                ..Default::default()
+            };
             ensure!(
                 client.images().delete_images(delete.clone()).await?.into_inner().deleted_count == BATCH as u32 / 2
             );
@@ -267,7 +272,7 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
         let node = cluster.shard_address(node)?.to_owned();
         retrying("DrainNode", REST, || {
             let (mut client, node) = (client.cluster(), node.clone());
-            async move { client.drain_node(DrainNodeRequest { node }).await }
+            async move { client.drain_node(DrainNodeRequest { node, ..Default::default() }).await }
         })
         .await?;
     }
@@ -283,7 +288,7 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
     for node in nodes {
         cluster.kill(node)?;
         let node = cluster.shard_address(node)?.to_owned();
-        client.cluster().remove_node(RemoveNodeRequest { node }).await?;
+        client.cluster().remove_node(RemoveNodeRequest { node, ..Default::default() }).await?;
     }
     note!("two nodes drained and gone after {:.1?}", begin.elapsed());
     Ok(())
@@ -352,7 +357,7 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
 async fn pause(client: &Client) -> Result<()> {
     retrying("PauseMoves", REST, || {
         let mut client = client.cluster();
-        async move { client.pause_moves(PauseMovesRequest {}).await }
+        async move { client.pause_moves(PauseMovesRequest { ..Default::default() }).await }
     })
     .await
     .map(drop)
@@ -361,7 +366,7 @@ async fn pause(client: &Client) -> Result<()> {
 async fn resume(client: &Client) -> Result<()> {
     retrying("ResumeMoves", REST, || {
         let mut client = client.cluster();
-        async move { client.resume_moves(ResumeMovesRequest {}).await }
+        async move { client.resume_moves(ResumeMovesRequest { ..Default::default() }).await }
     })
     .await
     .map(drop)

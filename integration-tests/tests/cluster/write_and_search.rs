@@ -188,6 +188,7 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
         collection: "retries".to_owned(),
         ids: vec!["b".to_owned()],
         request_id: request_id.to_owned(),
+        ..Default::default()
     };
     client.store("retries", vec![vector_image("b", vec![1.0, 1.0])], PATIENCE).await?;
     let request = delete(&request_id());
@@ -218,7 +219,13 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
         // Only the first message names the collection.
         let collection = if i == 0 { "stream".to_owned() } else { String::new() };
         let image = Some(picture_image(&format!("s{i}"), jpeg(&draw(400 + i, 240, 180), 85)?));
-        requests.push(IngestImagesRequest { collection, sequence: i, image, request_id: request_id() });
+        requests.push(IngestImagesRequest {
+            collection,
+            sequence: i,
+            image,
+            request_id: request_id(),
+            ..Default::default()
+        });
         if i % 10 == 5 {
             let bad = picture_image(&format!("bad{i}"), bytes::Bytes::from_static(b"this is no picture"));
             let request = IngestImagesRequest { sequence: 1000 + i, image: Some(bad), ..Default::default() };

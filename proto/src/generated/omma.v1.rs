@@ -3420,9 +3420,6 @@ pub struct BatchGetImagesRequest {
     pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
     #[prost(bool, tag = "6")]
     pub include_thumbnail: bool,
-    /// See IngestImagesRequest.collection_uid.
-    #[prost(uint64, tag = "7")]
-    pub collection_uid: u64,
 }
 impl ::prost::Name for BatchGetImagesRequest {
     const NAME: &'static str = "BatchGetImagesRequest";
@@ -3439,9 +3436,6 @@ pub struct BatchGetImagesResponse {
     /// In the order of the request, without those that do not exist.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<Image>,
-    /// Collection.uid of the collection that the call was about.
-    #[prost(uint64, tag = "2")]
-    pub collection_uid: u64,
 }
 impl ::prost::Name for BatchGetImagesResponse {
     const NAME: &'static str = "BatchGetImagesResponse";
@@ -3514,7 +3508,8 @@ pub struct ListImagesRequest {
     /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
     #[prost(int32, tag = "5")]
     pub page_size: i32,
-    /// next_page_token of the previous page. All other fields must be the same.
+    /// next_page_token of the previous page. All other fields must be the same. If the collection's name is an alias, all
+    /// pages are of the collection that had it for the first one.
     #[prost(string, tag = "6")]
     pub page_token: ::prost::alloc::string::String,
     #[prost(bool, tag = "7")]
@@ -4769,8 +4764,7 @@ pub struct RestoreImagesRequest {
     /// See PutImagesRequest.request_id.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
-    /// COLLECTION_NOT_FOUND unless the collection has this uid, so that all calls of a restore write to the same one.
-    /// 0: any collection.
+    /// See IngestImagesRequest.collection_uid.
     #[prost(uint64, tag = "4")]
     pub collection_uid: u64,
 }

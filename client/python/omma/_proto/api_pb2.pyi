@@ -523,30 +523,26 @@ class GetImageResponse(_message.Message):
     def __init__(self, image: _Optional[_Union[Image, _Mapping]] = ...) -> None: ...
 
 class BatchGetImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "include_embedding", "consistency", "session_tokens", "include_thumbnail", "collection_uid")
+    __slots__ = ("collection", "ids", "include_embedding", "consistency", "session_tokens", "include_thumbnail")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
-    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
     include_embedding: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_thumbnail: bool
-    collection_uid: int
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embedding: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., collection_uid: _Optional[int] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embedding: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ...) -> None: ...
 
 class BatchGetImagesResponse(_message.Message):
-    __slots__ = ("images", "collection_uid")
+    __slots__ = ("images",)
     IMAGES_FIELD_NUMBER: _ClassVar[int]
-    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
     images: _containers.RepeatedCompositeFieldContainer[Image]
-    collection_uid: int
-    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
+    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ...) -> None: ...
 
 class DeleteImagesRequest(_message.Message):
     __slots__ = ("collection", "ids", "request_id", "collection_uid")

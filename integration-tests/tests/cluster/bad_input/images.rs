@@ -106,6 +106,7 @@ async fn in_stream(
         sequence: i as u64,
         image: Some(image),
         request_id: request_id(),
+        ..Default::default()
     });
     let answers = client.images().ingest_images(tokio_stream::iter(requests)).await?.into_inner();
     let mut answers: Vec<_> = answers.collect::<Result<_, Status>>().await?;

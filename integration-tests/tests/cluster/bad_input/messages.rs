@@ -40,6 +40,7 @@ async fn a_stream_that_stops_half_way_leaves_nothing_half_written() -> Result<()
         sequence: i as u64,
         image: Some(vector_image(&format!("i{i}"), vector(i))),
         request_id: request_id(),
+        ..Default::default()
     });
     // The stream never ends by itself.
     let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
@@ -85,6 +86,7 @@ async fn frames_that_are_no_messages_end_their_call_alone() -> Result<()> {
         sequence: 1,
         image: Some(vector_image("whole", vec![1.0, 0.0])),
         request_id: String::new(),
+        ..Default::default()
     };
     let whole = frame(&whole.encode_to_vec(), None);
     let cut = frame(&[1; 100], Some(1000));

@@ -32,7 +32,12 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
         Refusal::of_call(client.delete(&name, &["a"]).await),
         Refusal::of_call(stream.await),
         Refusal::of_call(client.collections().get_collection(GetCollectionRequest { name: name.clone() }).await),
-        Refusal::of_call(client.collections().delete_collection(DeleteCollectionRequest { name: name.clone() }).await),
+        Refusal::of_call(
+            client
+                .collections()
+                .delete_collection(DeleteCollectionRequest { name: name.clone(), ..Default::default() })
+                .await,
+        ),
     ];
     for (i, refusal) in refusals.into_iter().enumerate() {
         let refusal = refusal.with_context(|| format!("call {i}"))?;
