@@ -206,7 +206,11 @@ impl<'a> Job<'a> {
             record: &self.record,
             trust,
             origin: &self.origin,
-            former: &FormerIds::of(&self.record, &folder_content, &listing.files),
+            former: &FormerIds::of(
+                &self.record,
+                &folder_content,
+                &[listing.files.as_slice(), &listing.unopened].concat(),
+            ),
             ffmpeg: ffmpeg.unwrap_or_default(),
         };
         let listed = (inputs.files.len() + listing.failures.len() + listing.unreadable.len()) as u64;

@@ -55,7 +55,7 @@ impl FolderContent {
             self.ids.insert(file.id.clone());
             self.stamps.push((file.id.clone(), file.stamp));
         }
-        self.stamps.extend(listing.unopened.iter().cloned());
+        self.stamps.extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
         self.others.extend(listing.others.iter().cloned());
         self.just_gone.extend(listing.just_gone.iter().cloned());
         self.unsure.extend(listing.unsure.iter().cloned());

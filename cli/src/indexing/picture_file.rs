@@ -76,8 +76,8 @@ pub(crate) struct Listing {
     pub(crate) unsure: Vec<String>,
     /// Ids of files that are there, but are not indexed although no flag leaves them out.
     pub(crate) others: Vec<String>,
-    /// Ids and stamps of files that may be pictures: their names do not tell, and they cannot be opened.
-    pub(crate) unopened: Vec<(String, Stamp)>,
+    /// Files that may be pictures: their names do not tell, and they cannot be opened.
+    pub(crate) unopened: Vec<PictureFile>,
     /// Ids of files that the list before this one still had. Programs that save a file may delete it for a moment.
     pub(crate) just_gone: Vec<String>,
     /// Beginnings of the ids in subfolders that have no picture and no film at any depth.
@@ -289,7 +289,7 @@ impl<'a> FolderWalk<'a> {
             Ok(kind) => self.listing.add(kind, &self.selection.prefix, &self.above.join(relative), file),
             Err(error) => {
                 self.failed(self.id(relative), relative, &error);
-                self.listing.unopened.push((self.id(relative), stamp));
+                self.listing.unopened.push(PictureFile { id: self.id(relative), ..file });
             }
         }
     }
