@@ -163,7 +163,8 @@ async fn a_leader_serves_no_stale_reads_after_a_hand_over() {
 async fn a_leader_votes_only_after_it_has_stepped_down() {
     let cluster = Cluster::formed(3, RaftTimings::default()).await;
     let begun = Instant::now();
-    // A leader may be deposed at any time, and then it rightly votes. Such a round proves nothing.
+    // All members of a new group stand for election, so its first leader may be deposed at once, and then rightly votes.
+    // Such a round proves nothing.
     let (replica, other, term) = 'round: loop {
         assert!(begun.elapsed() < Duration::from_secs(60), "no leader lasts");
         let leader = cluster.leader().await;
@@ -174,7 +175,6 @@ async fn a_leader_votes_only_after_it_has_stepped_down() {
             let waited = tokio::time::timeout(Duration::from_millis(200), replica.wait_until_stepped_down(candidate));
             if let Ok(Ok(())) = waited.await {
                 let now = replica.metrics();
-                eprintln!("DEPOSED {vote:?} -> {:?} {:?}", now.vote, now.state);
                 assert!(
                     !now.state.is_leader() || now.vote != vote,
                     "it leads as {vote:?}, and {candidate:?} has its vote"
