@@ -120,6 +120,10 @@ pub struct EncoderArgs {
     /// Device that runs the model: auto, cpu, or cuda:N.
     #[arg(long, env = "OMMA_DEVICE", default_value = "auto")]
     pub device: Device,
+    /// Numbers in which a model from its publisher's files computes: int8 or float. Both are the same vector space. If left
+    /// out, int8 on a CPU and float on a GPU.
+    #[arg(long, env = "OMMA_MODEL_PRECISION", value_name = "PRECISION")]
+    pub model_precision: Option<omma_encoder::Precision>,
     /// The ONNX Runtime library, libonnxruntime.so; searched for in the usual places if left out.
     #[arg(long, env = "OMMA_ONNXRUNTIME", value_name = "FILE")]
     pub onnxruntime: Option<PathBuf>,
@@ -160,6 +164,7 @@ impl EncoderArgs {
         EncoderConfig {
             model: self.model.clone().map_or(ModelSource::BuiltIn, ModelSource::named),
             device: self.device,
+            precision: self.model_precision,
             runtime_library: self.onnxruntime.clone(),
             max_picture_bytes: self.max_picture_bytes,
             max_picture_pixels: self.max_picture_pixels.unwrap_or(memory.pixels()),

@@ -46,7 +46,7 @@ const TOKENIZER: &str = "tokenizer.json";
 /// The files of a text tower.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct TextFiles {
-    /// The graph.
+    /// The file with the graph or the weights.
     pub graph: PathBuf,
     /// The file `tokenizer.json`, if there is one.
     pub tokenizer: Option<PathBuf>,
@@ -83,8 +83,8 @@ fn first_of(directory: &Path, names: &[&str]) -> Option<PathBuf> {
 
 fn missing(directory: &Path, file: &str) -> ApiError {
     no_encoder(format!(
-        "the model directory {} has no {file}. Expected is an ONNX export: an image tower ({}) and {CONFIG}, or the \
-         configuration files of UForm or open_clip",
+        "the model directory {} has no {file}. Expected are a publisher's files (config.json, model.safetensors and \
+         {CONFIG}), or an ONNX export: an image tower ({}) and {CONFIG}, or the configuration files of UForm or open_clip",
         directory.display(),
         GRAPHS.join(", ")
     ))

@@ -54,6 +54,7 @@ mod text_tower;
 mod thumbnail;
 mod tiff;
 mod tiff_directory;
+mod transformer;
 mod wait_estimate;
 mod watchdog;
 mod webp;
@@ -67,13 +68,14 @@ pub use device::Device;
 pub use fair_queue::Flow;
 pub use metrics::init as init_metrics;
 pub use model::ModelSource;
+pub use transformer::{Precision, check_architecture};
 pub use words::{MAX_TEXT_BYTES, TextEmbedding};
 
 use batch::{Infer, Pipeline};
 use error::{no_thread, unusable_model};
-use model::Model;
+use model::{Model, OnnxGraph};
 use runtime::Runtime;
-use session::PictureSession;
+use session::{Execution, PictureSession};
 use text_encoder::TextEncoder;
 
 /// The largest JPEG of at most `pixels` in a camera raw file, and its orientation. `None` if `file` is no raw file or
@@ -84,6 +86,9 @@ pub fn photo_in_raw(file: &[u8], pixels: u64) -> Option<(&[u8], image::metadata:
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const CUDA_BATCH: usize = 32;
+/// Most cores that share one picture or text of a transformer. So a lone query is quick, and the weights are in memory once
+/// for all of these cores.
+const CORES_PER_TRANSFORMER: usize = 8;
 
 /// Configuration of an encoder.
 #[derive(Debug, Clone)]
@@ -92,6 +97,8 @@ pub struct EncoderConfig {
     pub model: ModelSource,
     /// Device that runs the model. Default: a usable GPU, else the CPU.
     pub device: Device,
+    /// Precision of a model from its publisher's files. Default: 8 bits on a CPU, floats on a GPU.
+    pub precision: Option<Precision>,
     /// Path of ONNX Runtime's shared library. Default: searched for in the usual places.
     pub runtime_library: Option<PathBuf>,
     /// Largest encoded picture, in bytes.
@@ -101,7 +108,8 @@ pub struct EncoderConfig {
     /// Most pictures of one client in decoding at once; on a CPU, in decoding and inference together. The pool has one
     /// thread more. 0: the number of cores.
     pub decode_threads: usize,
-    /// Inference sessions, each with its own thread. 0: one per core on a CPU, one on a GPU.
+    /// Inference sessions, each with its own thread. 0: one on a GPU. On a CPU one per core, or per eight cores for a
+    /// model from its publisher's files.
     pub workers: usize,
     /// Most pictures per run of the model. 0: 1 on a CPU, 32 on a GPU.
     pub max_batch: usize,
@@ -123,6 +131,7 @@ impl Default for EncoderConfig {
         Self {
             model: ModelSource::BuiltIn,
             device: Device::Auto,
+            precision: None,
             runtime_library: None,
             max_picture_bytes: DEFAULT_MAX_PICTURE_BYTES,
             max_picture_pixels: DEFAULT_MAX_PICTURE_PIXELS,
@@ -167,17 +176,21 @@ struct Inner {
 }
 
 impl Encoder {
-    /// Loads the runtime library and the model, runs the model once as a test and starts the threads. Blocks for about
-    /// a second.
+    /// Loads the runtime library and the model, runs the model once as a test and starts the threads. Blocks for up to
+    /// some seconds.
     ///
     /// # Errors
     /// If the library, the model or the device cannot be used.
     pub fn start(mut config: EncoderConfig) -> Result<Self, ApiError> {
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
-        let mut first = open_first(&runtime, &model, &mut config.device)?;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let (cpu_workers, threads) = share_cores(cores, config.workers, matches!(model.graph, OnnxGraph::Built(..)));
+        let mut how = Execution { device: config.device, threads, precision: config.precision };
+        let mut first = open_first(&runtime, &model, &mut how)?;
+        config.device = how.device;
         let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
-        let texts = TextEncoder::open(&runtime, &model, config.device, &first, dimension);
+        let texts = TextEncoder::open(&runtime, &model, how, &first, dimension);
         let info = EncoderInfo {
             space_id: model.space_id(&first.readout.canonical(), dimension),
             dimension,
@@ -194,15 +207,14 @@ impl Encoder {
             text_tower = info.text_tower,
             "encoder"
         );
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let (workers, max_batch) = if config.device == Device::Cpu { (cores, 1) } else { (1, CUDA_BATCH) };
+        let (workers, max_batch) = if config.device == Device::Cpu { (cpu_workers, 1) } else { (1, CUDA_BATCH) };
         let or_default = |given: usize, default: usize| if given == 0 { default } else { given };
         config.decode_threads = or_default(config.decode_threads, cores);
         config.workers = or_default(config.workers, workers);
         config.max_batch = if first.input.one_at_a_time { 1 } else { or_default(config.max_batch, max_batch) };
         config.waiting_bytes = config.waiting_bytes.max(config.max_picture_bytes);
         let mut workers: Vec<Box<dyn Infer>> = vec![Box::new(first)];
-        for session in open_others(&config, &runtime, &model)? {
+        for session in open_others(&runtime, &model, how, config.workers)? {
             workers.push(Box::new(session));
         }
         let pipeline = Pipeline::start(config, model.preprocessing, dimension as usize, workers)?;
@@ -256,25 +268,32 @@ impl Encoder {
     }
 }
 
+/// The number of sessions on a CPU, and the threads of each. `workers`: the number that was asked for, or 0.
+fn share_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, usize) {
+    let usual = if is_transformer { cores.div_ceil(CORES_PER_TRANSFORMER) } else { cores };
+    let workers = if workers == 0 { usual } else { workers };
+    (workers, if is_transformer { (cores / workers).max(1) } else { 1 })
+}
+
 /// Opens the first session. [`Device::Auto`] becomes the device in use.
-fn open_first(runtime: &Runtime, model: &Model, device: &mut Device) -> Result<PictureSession, ApiError> {
-    if *device == Device::Auto {
-        *device = Device::Cuda(0);
-        match PictureSession::open(runtime, model, *device) {
+fn open_first(runtime: &Runtime, model: &Model, how: &mut Execution) -> Result<PictureSession, ApiError> {
+    if how.device == Device::Auto {
+        how.device = Device::Cuda(0);
+        match PictureSession::open(runtime, model, *how) {
             Ok(session) => return Ok(session),
             Err(problem) => tracing::debug!(%problem, "no GPU: the model runs on the CPU"),
         }
-        *device = Device::Cpu;
+        how.device = Device::Cpu;
     }
-    PictureSession::open(runtime, model, *device)
+    PictureSession::open(runtime, model, *how)
 }
 
-/// Opens the other sessions in parallel: each takes at least a tenth of a second, and there is one per core.
-fn open_others(config: &EncoderConfig, runtime: &Runtime, model: &Model) -> Result<Vec<PictureSession>, ApiError> {
+/// Opens all sessions but the first, in parallel: each takes at least a tenth of a second.
+fn open_others(runtime: &Runtime, model: &Model, how: Execution, all: usize) -> Result<Vec<PictureSession>, ApiError> {
     std::thread::scope(|scope| {
-        let open = || PictureSession::open(runtime, model, config.device);
+        let open = || PictureSession::open(runtime, model, how);
         let start = |_| std::thread::Builder::new().spawn_scoped(scope, open).map_err(no_thread);
-        let opening = (1..config.workers).map(start).collect::<Result<Vec<_>, _>>()?;
+        let opening = (1..all).map(start).collect::<Result<Vec<_>, _>>()?;
         let opened = opening.into_iter().map(|thread| match thread.join() {
             Ok(session) => session,
             Err(panic) => std::panic::resume_unwind(panic),

@@ -1,4 +1,4 @@
-//! Reads the built-in model, or a folder in the layout of an exporter.
+//! Reads the built-in model, or a folder with the files of a publisher or of an exporter.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use super::layout;
 use super::preprocess::Preprocessing;
 use super::preprocessor_config;
 use super::projection::Projection;
+use super::transformer::{Tower, Transformer};
 use super::weights;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
@@ -48,12 +49,28 @@ impl ModelSource {
 }
 
 /// The graph, for the runtime.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) enum OnnxGraph {
     /// Serialised ONNX.
     Bytes(&'static [u8]),
     /// A file, with optional weights beside it.
     File(PathBuf),
+    /// Built from a publisher's files when it is loaded.
+    Built(Arc<Transformer>, Tower),
+}
+
+impl OnnxGraph {
+    /// BLAKE3 over the graph and its weights. Blocks.
+    ///
+    /// # Errors
+    /// If the graph names files that the runtime must not read, or a file cannot be read.
+    pub(super) fn digest(&self, model: &str) -> Result<blake3::Hash, ApiError> {
+        match self {
+            Self::Bytes(bytes) => Ok(blake3::hash(bytes)),
+            Self::File(path) => weights::digest(path),
+            Self::Built(transformer, tower) => transformer.digest(*tower).map_err(|e| unusable_model(model, e)),
+        }
+    }
 }
 
 /// A model before it is loaded into a session.
@@ -106,13 +123,21 @@ impl Model {
                 directory.display()
             )));
         }
-        let graph = layout::graph(directory)?;
-        let preprocessing = layout::preprocessing(directory)?;
         let name = directory.canonicalize().ok().and_then(|p| Some(p.file_name()?.to_string_lossy().into_owned()));
+        let name = name.unwrap_or_else(|| directory.display().to_string());
+        let (graph, preprocessing) = match layout::graph(directory) {
+            Ok(graph) => (OnnxGraph::File(graph), layout::preprocessing(directory)?),
+            Err(no_export) => {
+                let transformer = Transformer::open(directory).map_err(|e| unusable_model(&name, e))?;
+                let (transformer, preprocessing) = (transformer.ok_or(no_export)?, layout::preprocessing(directory)?);
+                let (width, height) = preprocessing.output().unwrap_or_default();
+                (OnnxGraph::Built(transformer, Tower::Pictures(width, height)), preprocessing)
+            }
+        };
         Ok(Self {
-            name: name.unwrap_or_else(|| directory.display().to_string()),
-            digest: weights::digest(&graph)?,
-            graph: OnnxGraph::File(graph),
+            digest: graph.digest(&name)?,
+            name,
+            graph,
             preprocessing,
             projection: None,
             directory: Some(directory.to_owned()),

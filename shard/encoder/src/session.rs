@@ -9,7 +9,7 @@ use half::vec::HalfFloatVecExt;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_DIMENSION;
 use ort::ep;
-use ort::session::builder::GraphOptimizationLevel;
+use ort::session::builder::{GraphOptimizationLevel, SessionBuilder};
 use ort::session::{Session, SessionInputValue};
 use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 
@@ -20,6 +20,7 @@ use super::model::{Model, OnnxGraph};
 use super::readout::{Output, PICTURE_NAMES, Readout};
 use super::runtime::Runtime;
 use crate::projection::Projection;
+use crate::transformer::{BuiltGraph, Precision, WEIGHTS_FILE};
 
 /// The image tower on a device. Each worker has its own.
 pub(super) struct PictureSession {
@@ -50,9 +51,8 @@ pub(super) struct TextInput {
 }
 
 impl PictureSession {
-    /// Loads `model` onto `device`, which must not be [`Device::Auto`].
-    pub(super) fn open(runtime: &Runtime, model: &Model, device: Device) -> Result<Self, ApiError> {
-        let session = build(runtime, &model.name, &model.graph, device)?;
+    pub(super) fn open(runtime: &Runtime, model: &Model, how: Execution) -> Result<Self, ApiError> {
+        let session = build(runtime, &model.name, &model.graph, how)?;
         Self::new(session, model).map_err(|problem| unusable_model(&model.name, problem))
     }
 
@@ -102,27 +102,53 @@ impl Infer for PictureSession {
     }
 }
 
-/// Opens a session of `graph` on `device`. `model` is its name, for messages.
-pub(super) fn build(runtime: &Runtime, model: &str, graph: &OnnxGraph, device: Device) -> Result<Session, ApiError> {
-    let open = || -> ort::Result<Session> {
-        // One thread per session and no spinning: several sessions run in parallel, and decoding needs cores too.
-        let mut builder = Session::builder(&runtime.environment)?
-            .with_intra_threads(1)?
-            .with_intra_op_spinning(false)?
-            .with_optimization_level(GraphOptimizationLevel::All)?;
-        if let Device::Cuda(number) = device {
-            let provider = ep::CUDA::default().with_device_id(number).build().error_on_failure();
-            builder = builder.with_execution_providers([provider])?;
-        }
-        match graph {
-            OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes),
-            OnnxGraph::File(path) => builder.commit_from_file(path),
-        }
+/// Where and how a session runs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Execution {
+    /// Not [`Device::Auto`].
+    pub device: Device,
+    /// Threads that share the work of one run.
+    pub threads: usize,
+    /// For a graph that Omma builds. `None`: 8 bits on a CPU, floats on a GPU.
+    pub precision: Option<Precision>,
+}
+
+/// Opens a session of `graph`. `model` is its name, for messages.
+pub(super) fn build(runtime: &Runtime, model: &str, graph: &OnnxGraph, how: Execution) -> Result<Session, ApiError> {
+    let open = || -> Result<Session, Problem> {
+        let mut builder = options(runtime, how)?;
+        Ok(match graph {
+            OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes)?,
+            OnnxGraph::File(path) => builder.commit_from_file(path)?,
+            OnnxGraph::Built(transformer, tower) => {
+                let usual = if how.device == Device::Cpu { Precision::Int8 } else { Precision::Float };
+                commit_built(builder, transformer.graph(*tower, how.precision.unwrap_or(usual))?)?
+            }
+        })
     };
-    open().map_err(|problem| match device {
-        Device::Cuda(_) => no_encoder(format!("the model cannot run on {device}: {problem}")),
+    open().map_err(|problem| match how.device {
+        Device::Cuda(_) => no_encoder(format!("the model cannot run on {}: {problem}", how.device)),
         _ => unusable_model(model, problem),
     })
+}
+
+fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionBuilder> {
+    // No spinning: several sessions run in parallel, and decoding needs cores too.
+    let mut builder = Session::builder(&runtime.environment)?
+        .with_intra_threads(how.threads)?
+        .with_intra_op_spinning(false)?
+        .with_optimization_level(GraphOptimizationLevel::All)?;
+    if let Device::Cuda(number) = how.device {
+        let provider = ep::CUDA::default().with_device_id(number).build().error_on_failure();
+        builder = builder.with_execution_providers([provider])?;
+    }
+    Ok(builder)
+}
+
+fn commit_built(builder: SessionBuilder, BuiltGraph { model, weights }: BuiltGraph) -> ort::Result<Session> {
+    // The runtime repacks the weights. In its arena, the originals would keep their memory.
+    let builder = builder.with_device_allocated_initializers()?;
+    builder.with_external_initializer_file_in_memory(WEIGHTS_FILE, weights)?.commit_from_memory(&model)
 }
 
 /// Finds the input for pictures of `size` (height, width), and the inputs of a text tower in the same graph.

@@ -3,13 +3,13 @@
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 
-use super::device::Device;
 use super::error::no_encoder;
 use super::layout::TextFiles;
 use super::model::{Model, OnnxGraph};
 use super::runtime::Runtime;
-use super::session::PictureSession;
+use super::session::{Execution, PictureSession};
 use super::text_tower::TextTower;
+use super::transformer::Tower;
 use super::words::{MAX_TEXT_BYTES, TextEmbedding, Words};
 
 /// Embeds texts.
@@ -26,13 +26,13 @@ impl TextEncoder {
     pub(super) fn open(
         runtime: &Runtime,
         model: &Model,
-        device: Device,
+        how: Execution,
         pictures: &PictureSession,
         dimension: u32,
     ) -> Self {
         let name = &model.name;
-        if let Some(files) = files(model, pictures) {
-            return match TextTower::open(runtime, &files, device, pictures.shape, dimension as usize) {
+        if let Some((graph, files)) = tower(model, pictures) {
+            return match TextTower::open(runtime, &graph, &files, how, pictures.shape, dimension as usize) {
                 Ok(tower) => Self::Tower(Box::new(tower)),
                 Err(problem) => {
                     let problem = problem.to_string();
@@ -46,9 +46,9 @@ impl TextEncoder {
         match model.is_built_in().then(|| Words::built_in(model.projection.clone())).flatten() {
             Some(words) => Self::Words(words),
             None => Self::Missing(no_encoder(format!(
-                "the model {name} has no text tower, so pictures cannot be found by words. Put its text_model.onnx and \
-                 tokenizer.json beside the image tower and restart the node (stored collections stay valid), or search \
-                 with a picture"
+                "the model {name} has no text tower, so pictures cannot be found by words. Search with a picture, or take a \
+                 model that has one (`omma model list`). For an ONNX export, put its text_model.onnx and tokenizer.json beside \
+                 the image tower and restart the node (stored collections stay valid)"
             ))),
         }
     }
@@ -68,11 +68,18 @@ impl TextEncoder {
     }
 }
 
-/// The files of the text tower, which is beside the image tower or in the same graph.
-fn files(model: &Model, pictures: &PictureSession) -> Option<TextFiles> {
+/// The text tower and its files. It is beside the image tower, or in the same file.
+fn tower(model: &Model, pictures: &PictureSession) -> Option<(OnnxGraph, TextFiles)> {
     let directory = model.directory.as_deref()?;
-    TextFiles::find(directory).or_else(|| match &model.graph {
-        OnnxGraph::File(graph) if !pictures.text_inputs.is_empty() => Some(TextFiles::beside(directory, graph.clone())),
-        _ => None,
-    })
+    let files = match &model.graph {
+        OnnxGraph::Built(transformer, _) if transformer.has_texts() => {
+            let files = TextFiles::beside(directory, directory.join("model.safetensors"));
+            return Some((OnnxGraph::Built(transformer.clone(), Tower::Texts), files));
+        }
+        OnnxGraph::File(graph) if !pictures.text_inputs.is_empty() => {
+            TextFiles::find(directory).unwrap_or_else(|| TextFiles::beside(directory, graph.clone()))
+        }
+        _ => TextFiles::find(directory)?,
+    };
+    Some((OnnxGraph::File(files.graph.clone()), files))
 }

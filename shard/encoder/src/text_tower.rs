@@ -15,12 +15,12 @@ use omma_common::vector;
 use quick_cache::sync::Cache;
 use tokio::sync::{Mutex, Semaphore};
 
-use super::device::Device;
 use super::error::{Problem, unreadable};
 use super::layout::TextFiles;
 use super::model::OnnxGraph;
 use super::runtime::Runtime;
-use super::weights;
+use super::session::Execution;
+use super::transformer::TokenTable;
 use super::words::{MAX_TEXT_BYTES, nothing};
 use session::TextSession;
 use settings::TextSettings;
@@ -52,8 +52,9 @@ impl TextTower {
     /// What is wrong, as a sentence without its final period.
     pub(super) fn open(
         runtime: &Runtime,
+        graph: &OnnxGraph,
         files: &TextFiles,
-        device: Device,
+        how: Execution,
         picture: [usize; 3],
         dimension: usize,
     ) -> Result<Self, Problem> {
@@ -61,11 +62,15 @@ impl TextTower {
             format!("{} has no tokenizer.json beside it, which turns texts into tokens", files.graph.display())
         })?;
         let tokenizer = std::fs::read(tokenizer).map_err(unreadable(tokenizer))?;
-        let settings = TextSettings::read(&files.folders)?;
+        let mut settings = TextSettings::read(&files.folders)?;
+        let table = if let OnnxGraph::Built(model, _) = graph { Some(TokenTable(model.clone())) } else { None };
+        if let Some(table) = &table {
+            settings.longest = table.positions()?;
+        }
         // Comes first, because it refuses files that the runtime must not read.
-        let digest = weights::digest(&files.graph)?;
-        let session = super::session::build(runtime, "text tower", &OnnxGraph::File(files.graph.clone()), device)?;
-        let mut session = TextSession::new(session, settings.pooling, picture)?;
+        let digest = graph.digest("text tower")?;
+        let session = super::session::build(runtime, "text tower", graph, how)?;
+        let mut session = TextSession::new(session, settings.pooling, picture, table)?;
         let name = name(digest, &tokenizer, &settings.canonical(session.length));
         let tokenizer = TextTokenizer::open(&tokenizer, settings, session.length)?;
         test_tower(&mut session, &tokenizer, dimension)?;

@@ -8,6 +8,7 @@ use super::tokens::Tokens;
 use crate::error::Problem;
 use crate::readout::{Pooling, Readout, TEXT_NAMES};
 use crate::session::{float_outputs, floats, integers, is_integer, shape};
+use crate::transformer::TokenTable;
 
 /// A text tower on its device.
 pub(super) struct TextSession {
@@ -15,6 +16,8 @@ pub(super) struct TextSession {
     inputs: Vec<Input>,
     readout: Readout,
     pooling: TokenPooling,
+    /// For a graph that takes the vectors of tokens instead of their ids.
+    table: Option<TokenTable>,
     /// Number of tokens that the graph needs, if it is fixed.
     pub length: Option<usize>,
 }
@@ -28,6 +31,8 @@ struct Input {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     Ids,
+    /// The vectors of the tokens.
+    Vectors,
     Mask,
     /// The token types, which distinguish two texts: always the first.
     Types,
@@ -40,11 +45,17 @@ impl TextSession {
     ///
     /// # Errors
     /// If the graph needs an unknown input, or has no output that is an embedding.
-    pub(super) fn new(session: Session, pooling: TokenPooling, picture: [usize; 3]) -> Result<Self, Problem> {
+    pub(super) fn new(
+        session: Session,
+        pooling: TokenPooling,
+        picture: [usize; 3],
+        table: Option<TokenTable>,
+    ) -> Result<Self, Problem> {
         let (mut inputs, mut length) = (Vec::new(), None);
         for outlet in session.inputs() {
             let (name, shape) = (outlet.name(), shape(outlet));
             let role = match name {
+                _ if table.is_some() => Role::Vectors,
                 _ if !is_integer(outlet) && shape.len() == 4 => Role::Pictures(picture),
                 _ if !is_integer(outlet) || shape.len() != 2 => {
                     let kind = outlet.dtype();
@@ -63,18 +74,18 @@ impl TextSession {
             let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
             inputs.push(Input { name: name.to_owned(), kind, role });
         }
-        if !inputs.iter().any(|input| input.role == Role::Ids) {
+        if !inputs.iter().any(|input| matches!(input.role, Role::Ids | Role::Vectors)) {
             return Err("it has no input for tokens".into());
         }
         let outputs = float_outputs(&session);
         let readout = Readout::choose(&TEXT_NAMES, &outputs)
             .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
-        Ok(Self { session, inputs, readout, pooling, length })
+        Ok(Self { session, inputs, readout, pooling, table, length })
     }
 
-    /// Whether the graph has an input for the padding mask.
+    /// Whether it is told which tokens are padding.
     pub(super) fn takes_mask(&self) -> bool {
-        self.inputs.iter().any(|input| input.role == Role::Mask)
+        self.inputs.iter().any(|input| matches!(input.role, Role::Mask | Role::Vectors))
     }
 
     /// Embeds one text. The vector is not normalised.
@@ -82,6 +93,10 @@ impl TextSession {
         let value = |input: &Input| -> Result<SessionInputValue<'static>, Problem> {
             match input.role {
                 Role::Ids => integers(input.kind, &tokens.ids),
+                Role::Vectors => {
+                    let table = self.table.as_ref().ok_or("it has no table of tokens")?;
+                    Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
+                }
                 Role::Mask => integers(input.kind, &tokens.mask),
                 Role::Types => integers(input.kind, &vec![0; tokens.ids.len()]),
                 Role::Pictures([channels, height, width]) => {

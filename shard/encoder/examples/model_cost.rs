@@ -1,0 +1,60 @@
+//! Embeds pictures and texts one at a time, and tells what that costs. `integration-tests/python/publishers.py` compares the
+//! result with `transformers`.
+//!
+//! `model_cost FOLDER PRECISION` reads `{"pictures": [PATH…], "texts": […]}` from its input, and writes JSON: the embeddings,
+//! seconds until the encoder has started, its resident memory, and the median CPU time and duration of each kind of query.
+
+use std::time::{Duration, Instant};
+
+use omma_common::deadline::Deadline;
+use omma_encoder::{Device, Encoder, EncoderConfig, Flow, ModelSource};
+use rustix::time::{ClockId, clock_gettime};
+use serde_json::{Value, json};
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
+    let [_, folder, precision] =
+        <[String; 3]>::try_from(Vec::from_iter(std::env::args())).map_err(|_| "see the source")?;
+    let queries: Value = serde_json::from_reader(std::io::stdin())?;
+    let (model, runtime_library) = (ModelSource::Directory(folder.into()), Some(omma_common::fetch::onnxruntime()?));
+    let precision = Some(precision.parse()?);
+    let config = EncoderConfig { model, precision, runtime_library, device: Device::Cpu, ..EncoderConfig::default() };
+    let (begun, cpu) = (Instant::now(), cpu_seconds());
+    let encoder = Encoder::start(config)?;
+    let start = json!({ "seconds": begun.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
+    let deadline = || Deadline::after(Duration::from_secs(60));
+    let pictures = measure(&queries["pictures"], async |path| {
+        Ok(encoder.encode(std::fs::read(path)?.into(), Flow::COMMON, deadline(), false).await?.embedding)
+    });
+    let pictures = pictures.await?;
+    let texts =
+        measure(&queries["texts"], async |text| Ok(encoder.embed_text(text, deadline()).await?.embedding)).await?;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let memory: Vec<_> = status.lines().filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM")).collect();
+    let space = &encoder.info().space_id;
+    println!("{}", json!({ "space": space, "start": start, "memory": memory, "pictures": pictures, "texts": texts }));
+    Ok(())
+}
+
+async fn measure(queries: &Value, embed: impl AsyncFn(&str) -> Result<Vec<f32>>) -> Result<Value> {
+    let (mut embeddings, mut costs) = (Vec::new(), [Vec::new(), Vec::new()]);
+    for query in queries.as_array().into_iter().flatten().filter_map(Value::as_str) {
+        let (begun, cpu) = (Instant::now(), cpu_seconds());
+        embeddings.push(embed(query).await?);
+        costs[0].push(cpu_seconds() - cpu);
+        costs[1].push(begun.elapsed().as_secs_f64());
+    }
+    let [cpu_seconds, seconds] = costs.map(|mut costs| {
+        costs.sort_by(f64::total_cmp);
+        costs.get(costs.len() / 2).copied()
+    });
+    Ok(json!({ "embeddings": embeddings, "cpu_seconds": cpu_seconds, "seconds": seconds }))
+}
+
+/// CPU time of all threads so far.
+fn cpu_seconds() -> f64 {
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+}

@@ -1,0 +1,147 @@
+//! The towers for pictures: vision transformers (Dosovitskiy et al. 2020). Each takes `[batch, 3, height, width]`.
+
+use super::config::Architecture;
+use super::graph::{BuiltGraph, GraphBuilder, Value};
+use super::layers::{BlockNames, CLIP_BLOCK, Layers, Output};
+use super::onnx::Attribute;
+use super::quantize::{Matrix, Operand};
+use super::{Precision, Transformer};
+use crate::error::Problem;
+
+const DINO_BLOCK: BlockNames = BlockNames {
+    norms: ["norm1", "norm2"],
+    attention: [
+        "attention.attention.query",
+        "attention.attention.key",
+        "attention.attention.value",
+        "attention.output.dense",
+    ],
+};
+
+/// What an architecture calls the tensors that make tokens of pixels.
+struct EmbeddingNames {
+    patches: &'static str,
+    positions: &'static str,
+    /// The token that comes before those of the patches, and stands for the whole picture.
+    class: Option<&'static str>,
+}
+
+const SIGLIP_EMBEDDING: EmbeddingNames = EmbeddingNames {
+    patches: "vision_model.embeddings.patch_embedding",
+    positions: "vision_model.embeddings.position_embedding.weight",
+    class: None,
+};
+const CLIP_EMBEDDING: EmbeddingNames =
+    EmbeddingNames { class: Some("vision_model.embeddings.class_embedding"), ..SIGLIP_EMBEDDING };
+const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
+    patches: "embeddings.patch_embeddings.projection",
+    positions: "embeddings.position_embeddings",
+    class: Some("embeddings.cls_token"),
+};
+
+/// The graph for pictures of `size`: height and width.
+pub(super) fn graph(model: &Transformer, size: [usize; 2], precision: Precision) -> Result<BuiltGraph, Problem> {
+    let (graph, config) = (GraphBuilder::default(), model.config.pictures);
+    let mut layers = Layers { graph, tensors: &model.tensors, config, precision, is_causal: false };
+    let embeddings = match model.architecture() {
+        Architecture::Siglip => {
+            let x = layers.tokens(size, &SIGLIP_EMBEDDING)?;
+            let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::All)?;
+            let x = layers.norm(&x, "vision_model.post_layernorm")?;
+            layers.attention_pooling(&x, "vision_model.head")?
+        }
+        Architecture::Clip => {
+            let x = layers.tokens(size, &CLIP_EMBEDDING)?;
+            // The publisher's spelling.
+            let x = layers.norm(&x, "vision_model.pre_layrnorm")?;
+            let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::First)?;
+            let x = layers.norm(&x, "vision_model.post_layernorm")?;
+            layers.linear(&Operand::Floats(x), "visual_projection")?
+        }
+        Architecture::Dinov2 => {
+            let x = layers.tokens(size, &DINO_EMBEDDING)?;
+            let x = layers.blocks(x, "encoder.layer", &DINO_BLOCK, Output::First)?;
+            layers.norm(&x, "layernorm")?
+        }
+    };
+    Ok(layers.graph.finish(&embeddings))
+}
+
+impl Layers<'_> {
+    /// Declares the input, and makes a token of each patch.
+    fn tokens(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, Problem> {
+        let pixels = self.graph.input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
+        let [kernel, bias] = ["weight", "bias"].map(|part| format!("{}.{part}", names.patches));
+        let [channels, _, patch, _] = self.tensors.shape(&kernel)?;
+        let kernel = self.weights(&kernel)?;
+        let bias = if self.tensors.contains(&bias) { self.weights(&bias)? } else { Value::default() };
+        let x =
+            self.graph.op_with("Conv", &[&pixels, &kernel, &bias], [Attribute::ints("strides", &[patch as i64; 2])]);
+        let (positions, class) = self.positions(names, channels, [height / patch, width / patch])?;
+        let x = self.graph.op("Add", &[&x, &positions]);
+        let x = self.graph.reshape(&x, &[0, channels as i64, -1]);
+        let x = self.graph.transpose(&x, &[0, 2, 1]);
+        let Some(class) = class else { return Ok(x) };
+        let class = self.for_each_picture(&class, &x);
+        Ok(self.graph.op_with("Concat", &[&class, &x], [Attribute::int("axis", 1)]))
+    }
+
+    /// The embeddings of the patches' positions as `[1, channels, rows, columns]`, and the class token with its own.
+    fn positions(
+        &mut self,
+        names: &EmbeddingNames,
+        channels: usize,
+        [rows, columns]: [usize; 2],
+    ) -> Result<(Value, Option<Value>), Problem> {
+        let all = self.tensors.read(names.positions)?.numbers;
+        let (of_class, of_patches) = all.split_at(if names.class.is_some() { channels.min(all.len()) } else { 0 });
+        let side = (of_patches.len() / channels).isqrt();
+        if side == 0 || side * side * channels != of_patches.len() {
+            return Err(format!("its tensor {} is not a square of patches", names.positions).into());
+        }
+        let grid = self.graph.floats(&[1, side, side, channels], of_patches);
+        let mut grid = self.graph.transpose(&grid, &[0, 3, 1, 2]);
+        if [rows, columns] != [side, side] {
+            let (none, size) = (Value::default(), self.graph.integers(&[1, channels, rows, columns].map(|n| n as i64)));
+            grid = self.graph.op_with("Resize", &[&grid, &none, &none, &size], [Attribute::text("mode", "cubic")]);
+        }
+        let Some(class) = names.class else { return Ok((grid, None)) };
+        let (class, position) = (self.weights(class)?, self.graph.floats(&[1, 1, channels], of_class));
+        Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))
+    }
+
+    /// Repeats a token of the shape `[1, 1, width]` for each picture of the batch `x`.
+    fn for_each_picture(&mut self, token: &Value, x: &Value) -> Value {
+        let (batch, ones) =
+            (self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]), self.graph.integers(&[1, 1]));
+        let shape = self.graph.op_with("Concat", &[&batch, &ones], [Attribute::int("axis", 0)]);
+        self.graph.op("Expand", &[token, &shape])
+    }
+
+    /// One learned query attends to all tokens (Lee et al. 2019). It stays in floats: this is a hundredth of the work, and
+    /// no later layer evens out its errors.
+    fn attention_pooling(&mut self, x: &Value, head: &str) -> Result<Value, Problem> {
+        self.precision = Precision::Float;
+        let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
+        let [_, inputs] = self.tensors.shape(&weights)?;
+        let (weights, biases) = (self.tensors.read(&weights)?.numbers, self.tensors.read(&biases)?.numbers);
+        if [weights.len(), biases.len()] != [3 * inputs * inputs, 3 * inputs] {
+            return Err(
+                format!("its tensors {head}.attention.in_proj_… are not those of queries, keys and values").into()
+            );
+        }
+        let probe = self.weights(&format!("{head}.probe"))?;
+        let probe = self.for_each_picture(&probe, x);
+        let [queries, keys, values] = [(0, &probe), (1, x), (2, x)].map(|(part, x)| {
+            let numbers = &weights[part * inputs * inputs..][..inputs * inputs];
+            let product = Operand::Floats(x.clone()).times(&mut self.graph, &Matrix { numbers, inputs });
+            let bias = self.graph.floats(&[inputs], &biases[part * inputs..][..inputs]);
+            self.graph.op("Add", &[&product, &bias])
+        });
+        let x = self.attend([&queries, &keys, &values], false);
+        let x = self.linear(&Operand::Floats(x), &format!("{head}.attention.out_proj"))?;
+        let normed = self.norm(&x, &format!("{head}.layernorm"))?;
+        let mixed = self.mlp(&normed, &format!("{head}.mlp"))?;
+        Ok(self.graph.op("Add", &[&x, &mixed]))
+    }
+}
