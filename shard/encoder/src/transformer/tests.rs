@@ -1,1 +1,130 @@
+//! Compares tiny models with `transformers`. `models/fixtures/publishers/make.py` makes them, and the expected embeddings.
 
+use std::path::{Path, PathBuf};
+
+use omma_common::error::ApiError;
+use serde_json::Value;
+
+use super::Precision::{self, Float, Int8};
+use crate::batch::Infer;
+use crate::model::Model;
+use crate::session::{Execution, PictureSession};
+use crate::tests::{config, deadline};
+use crate::{Device, Encoder, EncoderConfig, Flow, ModelSource, runtime};
+
+fn fixtures() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers")
+}
+
+fn start(folder: &Path, precision: Precision) -> Result<Encoder, ApiError> {
+    let model = ModelSource::Directory(folder.to_owned());
+    Encoder::start(EncoderConfig { model, device: Device::Cpu, precision: Some(precision), ..config() })
+}
+
+/// A copy of a model, in which the bytes of `file` are changed.
+fn changed(name: &str, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
+    let copy = tempfile::tempdir().unwrap();
+    for entry in std::fs::read_dir(fixtures().join(name)).unwrap().flatten() {
+        std::fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();
+    }
+    let mut bytes = std::fs::read(copy.path().join(file)).unwrap();
+    change(&mut bytes);
+    std::fs::write(copy.path().join(file), bytes).unwrap();
+    copy
+}
+
+fn replace(old: &str, new: &str) -> impl FnOnce(&mut Vec<u8>) {
+    move |bytes| {
+        let at = memchr::memmem::find(bytes, old.as_bytes()).unwrap_or_else(|| panic!("{old} is not there"));
+        bytes.splice(at..at + old.len(), new.bytes());
+    }
+}
+
+/// Changes one bit of a tensor.
+fn flip(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
+    move |bytes| {
+        let start = 8 + u64::from_le_bytes(bytes[..8].try_into().unwrap()) as usize;
+        let header: Value = serde_json::from_slice(&bytes[8..start]).unwrap();
+        bytes[start + header[tensor]["data_offsets"][0].as_u64().unwrap() as usize] ^= 1;
+    }
+}
+
+#[tokio::test]
+async fn every_architecture_agrees_with_transformers_in_both_precisions_and_one_space() {
+    let expected: Value = serde_json::from_slice(&std::fs::read(fixtures().join("expected.json")).unwrap()).unwrap();
+    let picture = bytes::Bytes::from(std::fs::read(fixtures().join("picture.png")).unwrap());
+    for (name, expected) in expected.as_object().unwrap() {
+        let mut spaces = Vec::new();
+        for (precision, least) in [(Float, 0.999_99), (Int8, 0.995)] {
+            let check = |what: &str, ours: Vec<f32>, theirs: &Value| {
+                let theirs = theirs.as_array().unwrap();
+                let cosine: f64 = ours.iter().zip(theirs).map(|(a, b)| f64::from(*a) * b.as_f64().unwrap()).sum();
+                assert!(ours.len() == theirs.len() && cosine > least, "{name}, {precision:?}, {what}: {cosine}");
+            };
+            let encoder = start(&fixtures().join(name), precision).unwrap();
+            let encoded = encoder.encode(picture.clone(), Flow::COMMON, deadline(), false).await.unwrap();
+            check("the picture", encoded.embedding, &expected["picture"]);
+            for (text, theirs) in expected["texts"].as_object().into_iter().flatten() {
+                check(text, encoder.embed_text(text, deadline()).await.unwrap().embedding, theirs);
+            }
+            let long = encoder.embed_text(&"a dog ".repeat(150), deadline()).await;
+            assert_eq!(long.is_ok(), expected.get("texts").is_some(), "{name}: {long:?}");
+            spaces.push(encoder.info().space_id.clone());
+        }
+        assert_eq!(spaces[0], spaces[1], "{name}");
+    }
+}
+
+#[test]
+fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
+    let runtime = runtime::load(config().runtime_library.as_deref()).unwrap();
+    for name in ["siglip", "clip", "dinov2"] {
+        let model = Model::read(&ModelSource::Directory(fixtures().join(name))).unwrap();
+        let open = |threads| {
+            PictureSession::open(&runtime, &model, Execution { device: Device::Cpu, threads, precision: Some(Int8) })
+        };
+        let picture = |scale: f32| (0..3 * 32 * 32).map(move |i| scale * (i as f32).sin());
+        let alone = open(1).unwrap().run(&picture(1.0).collect::<Vec<_>>(), 1).unwrap().remove(0);
+        let batch: Vec<f32> = [1000.0, 1.0, 0.0].into_iter().flat_map(picture).collect();
+        let together = open(3).unwrap().run(&batch, 3).unwrap();
+        assert!(together.iter().flatten().all(|number| number.is_finite()), "{name}");
+        assert!(alone.iter().zip(&together[1]).all(|(a, b)| (a - b).abs() < 1e-4), "{name}: {alone:?} {together:?}");
+    }
+}
+
+#[test]
+fn the_space_follows_the_tower_for_pictures_alone() {
+    let info = |folder: &Path| start(folder, Int8).unwrap().info().clone();
+    let original = info(&fixtures().join("siglip"));
+    // Collections depend on it: it must be the same in every version.
+    assert_eq!(original.space_id, "omma-enc-SPACE");
+    let weights = changed("siglip", "model.safetensors", flip("vision_model.head.probe"));
+    let settings = changed("siglip", "config.json", |bytes| {
+        let mut config: Value = serde_json::from_slice(bytes).unwrap();
+        config["vision_config"]["num_attention_heads"] = 4.into();
+        *bytes = config.to_string().into();
+    });
+    assert!([weights, settings].iter().all(|other| info(other.path()).space_id != original.space_id));
+    let texts = info(changed("siglip", "model.safetensors", flip("text_model.head.bias")).path());
+    assert!(texts.space_id == original.space_id && texts.text_tower != original.text_tower);
+}
+
+#[test]
+fn errors_say_what_is_wrong_with_the_files() {
+    let weights = "model.safetensors";
+    for (folder, says) in [
+        (changed("dinov2", "config.json", replace("\"dinov2\"", "\"resnet\"")), "resnet, and Omma runs SigLIP"),
+        (changed("dinov2", "config.json", replace("\"gelu\"", "\"relu\"")), "activation is relu"),
+        (changed("dinov2", "config.json", replace("_heads\": 2", "_heads\": 5")), "cannot be used"),
+        (changed("dinov2", weights, |bytes| bytes.truncate(bytes.len() - 1)), "damaged or incomplete"),
+        (changed("dinov2", weights, |bytes| bytes[..8].fill(0xff)), "damaged or incomplete"),
+        (changed("dinov2", weights, Vec::clear), "damaged or incomplete"),
+        (changed("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")), "no tensor encoder.layer.1.mlp.fc1"),
+        (changed("dinov2", weights, replace("\"F32\"", "\"I32\"")), "has the type I32"),
+        (changed("dinov2", weights, replace("[1,1,32]", "[1,0,32]")), "bytes for the shape"),
+        (changed("clip", "model.safetensors.index.json", replace("\"model-0", "\"../model-0")), "no file in its folder"),
+    ] {
+        let message = start(folder.path(), Int8).err().unwrap_or_else(|| panic!("{says}")).message;
+        assert!(message.contains(says), "{says}: {message}");
+    }
+}
