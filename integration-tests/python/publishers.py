@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares Omma's embeddings of a publisher's model with those of `transformers`, in floats and in 8 bits.
 
-    pip install torch transformers pillow
+    pip install torch 'transformers>=5.4' pillow
     cargo build --workspace --example model_cost
     integration-tests/python/publishers.py MODEL_FOLDER ../shared/data target/debug/examples/model_cost
 
@@ -11,6 +11,7 @@ or below a mean of 0.995 in 8 bits.
 
 import argparse
 import csv
+import io
 import json
 import pathlib
 import subprocess
@@ -19,16 +20,26 @@ import sys
 import numpy as np
 import torch
 import transformers
-from PIL import Image
+from PIL import Image, ImageCms, ImageOps
+
+
+def as_shown(path):
+    """A picture as viewers show it, and as Omma reads it: upright, and in sRGB. `transformers` ignores colour profiles."""
+    picture = ImageOps.exif_transpose(Image.open(path))
+    if profile := picture.info.get("icc_profile"):
+        return ImageCms.profileToProfile(picture, io.BytesIO(profile), ImageCms.createProfile("sRGB"), outputMode="RGB")
+    return picture.convert("RGB")
 
 
 @torch.no_grad()
 def reference(folder, queries):
     model = transformers.AutoModel.from_pretrained(folder).eval()
-    processor = transformers.AutoImageProcessor.from_pretrained(folder, use_fast=False)
+    # The processor that resizes with Pillow, as these models were trained.
+    kind = {"siglip": "Siglip", "clip": "CLIP", "dinov2": "Bit"}[model.config.model_type]
+    processor = getattr(transformers, f"{kind}ImageProcessorPil").from_pretrained(folder)
     embed = getattr(model, "get_image_features", model)
     pooled = lambda output: getattr(output, "pooler_output", output)[0]
-    pixels = lambda path: processor(images=Image.open(path).convert("RGB"), return_tensors="pt")["pixel_values"]
+    pixels = lambda path: processor(images=as_shown(path), return_tensors="pt")["pixel_values"]
     embeddings = {"pictures": [pooled(embed(pixels(path))) for path in queries["pictures"]]}
     if queries["texts"]:
         tokenizer = transformers.AutoTokenizer.from_pretrained(folder)

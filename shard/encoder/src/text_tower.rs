@@ -13,6 +13,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 use quick_cache::sync::Cache;
+use tokenizers::Tokenizer;
 use tokio::sync::{Mutex, Semaphore};
 
 use super::error::{Problem, unreadable};
@@ -69,10 +70,15 @@ impl TextTower {
         }
         // Comes first, because it refuses files that the runtime must not read.
         let digest = graph.digest("text tower")?;
-        let session = super::session::build(runtime, "text tower", graph, how)?;
-        let mut session = TextSession::new(session, settings.pooling, picture, table)?;
+        // A large vocabulary takes as long to parse as the graph to load.
+        let (session, parsed) = std::thread::scope(|scope| {
+            let parsing = std::thread::Builder::new().spawn_scoped(scope, || Tokenizer::from_bytes(&tokenizer))?;
+            let session = super::session::build(runtime, "text tower", graph, how);
+            Ok::<_, Problem>((session, parsing.join().unwrap_or_else(|_| Err("its parser panicked".into()))))
+        })?;
+        let mut session = TextSession::new(session?, settings.pooling, picture, table)?;
         let name = name(digest, &tokenizer, &settings.canonical(session.length));
-        let tokenizer = TextTokenizer::open(&tokenizer, settings, session.length)?;
+        let tokenizer = TextTokenizer::new(parsed.map_err(tokens::unusable)?, settings, session.length)?;
         test_tower(&mut session, &tokenizer, dimension)?;
         let entry_bytes = size_of::<f32>() * dimension + MAX_TEXT_BYTES;
         Ok(Self {

@@ -17,6 +17,7 @@ pub(crate) use config::Architecture;
 use config::Config;
 pub use config::check_architecture;
 pub(crate) use graph::{BuiltGraph, WEIGHTS_FILE};
+use layers::Layers;
 pub use quantize::Precision;
 use safetensors::Tensors;
 pub(crate) use texts::TokenTable;
@@ -78,9 +79,10 @@ impl Transformer {
     /// # Errors
     /// If a tensor is missing, or has a shape that does not fit the architecture.
     pub(crate) fn graph(&self, tower: Tower, precision: Precision) -> Result<BuiltGraph, Problem> {
+        let (layers, architecture) = (Layers::new(self, tower, precision), self.architecture());
         match tower {
-            Tower::Pictures(width, height) => pictures::graph(self, [height as usize, width as usize], precision),
-            Tower::Texts => texts::graph(self, precision),
+            Tower::Pictures(width, height) => pictures::graph(layers, architecture, [height as usize, width as usize]),
+            Tower::Texts => texts::graph(layers, architecture),
         }
     }
 }

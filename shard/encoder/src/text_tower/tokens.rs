@@ -20,14 +20,21 @@ pub(super) struct Tokens {
     pub mask: Vec<i64>,
 }
 
+/// The error for a problem with the tokenizer.
+pub(super) fn unusable(problem: Problem) -> Problem {
+    format!("its tokenizer.json cannot be used: {problem}").into()
+}
+
 impl TextTokenizer {
-    /// Reads `tokenizer.json`. `length` is the number of tokens that the graph needs, if it is fixed.
+    /// Configures a parsed `tokenizer.json`. `length` is the number of tokens that the graph needs, if it is fixed.
     ///
     /// # Errors
     /// What is wrong, as a sentence without its final period.
-    pub(super) fn open(json: &[u8], mut settings: TextSettings, length: Option<usize>) -> Result<Self, Problem> {
-        let bad = |problem: Problem| Problem::from(format!("its tokenizer.json cannot be used: {problem}"));
-        let mut tokenizer = Tokenizer::from_bytes(json).map_err(bad)?;
+    pub(super) fn new(
+        mut tokenizer: Tokenizer,
+        mut settings: TextSettings,
+        length: Option<usize>,
+    ) -> Result<Self, Problem> {
         // Otherwise a query could contain the end token.
         tokenizer.set_encode_special_tokens(true);
         let declared = tokenizer.get_padding().cloned();
@@ -40,7 +47,7 @@ impl TextTokenizer {
         let longest = settings.longest;
         let marks = tokenizer.get_post_processor().map_or(0, |processor| processor.added_tokens(false));
         if marks == 0 {
-            return Err(bad("it does not mark the end of a text, as text towers need".into()));
+            return Err(unusable("it does not mark the end of a text, as text towers need".into()));
         }
         if longest <= marks {
             return Err(format!("its limit of {longest} tokens leaves none for the text").into());
@@ -62,7 +69,7 @@ impl TextTokenizer {
         tokenizer.with_padding(Some(PaddingParams { strategy, pad_id, pad_token, ..PaddingParams::default() }));
         // The tokenizer cuts the text, not its end token.
         let truncation = TruncationParams { max_length: longest, ..TruncationParams::default() };
-        tokenizer.with_truncation(Some(truncation)).map_err(bad)?;
+        tokenizer.with_truncation(Some(truncation)).map_err(unusable)?;
         Ok(Self { tokenizer, settings })
     }
 

@@ -2,11 +2,12 @@
 //!
 //! Tokens have the shape `[batch, tokens, width]`. Layers are named as in the model's file, without `.weight`.
 
-use super::config::{Activation, TowerConfig};
+use super::config::{Activation, Architecture, TowerConfig};
 use super::graph::{GraphBuilder, Value};
 use super::onnx::Attribute;
-use super::quantize::{Matrix, Operand, Precision, blockwise_product};
+use super::quantize::{Matrix, Operand, Precision};
 use super::safetensors::Tensors;
+use super::{Tower, Transformer};
 use crate::error::Problem;
 
 /// What an architecture calls the layers of a block.
@@ -34,13 +35,26 @@ pub(super) enum Output {
 pub(super) struct Layers<'a> {
     pub graph: GraphBuilder,
     pub tensors: &'a Tensors,
-    pub config: TowerConfig,
     pub precision: Precision,
+    architecture: Architecture,
+    config: TowerConfig,
     /// Whether a token only attends to itself and earlier ones.
-    pub is_causal: bool,
+    is_causal: bool,
 }
 
-impl Layers<'_> {
+impl<'a> Layers<'a> {
+    pub(super) fn new(model: &'a Transformer, tower: Tower, precision: Precision) -> Self {
+        let (architecture, is_for_texts) = (model.architecture(), tower == Tower::Texts);
+        Self {
+            graph: GraphBuilder::default(),
+            tensors: &model.tensors,
+            precision,
+            architecture,
+            config: if is_for_texts { model.config.texts } else { model.config.pictures },
+            is_causal: is_for_texts && architecture == Architecture::Clip,
+        }
+    }
+
     /// A tensor of the model as a constant.
     pub(super) fn weights(&mut self, name: &str) -> Result<Value, Problem> {
         let tensor = self.tensors.read(name)?;
@@ -62,22 +76,23 @@ impl Layers<'_> {
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
 
-    pub(super) fn operand(&mut self, x: &Value) -> Operand {
-        Operand::new(&mut self.graph, x, self.precision)
+    /// For any activations. After attention and after the activation function, a few channels are far larger than the others.
+    fn operand(&self, x: &Value) -> Operand {
+        if self.precision == Precision::Int8 { Operand::Blocks(x.clone()) } else { Operand::Floats(x.clone()) }
+    }
+
+    /// For the result of a normalisation. SigLIP's channels are then even enough for the quicker way: that was measured.
+    fn normed_operand(&mut self, x: &Value) -> Operand {
+        match (self.precision, self.architecture) {
+            (Precision::Int8, Architecture::Siglip) => Operand::bytes(&mut self.graph, x),
+            _ => self.operand(x),
+        }
     }
 
     pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, Problem> {
-        self.linear_by(name, |graph, weights| x.times(graph, weights))
-    }
-
-    fn linear_by(
-        &mut self,
-        name: &str,
-        product: impl FnOnce(&mut GraphBuilder, &Matrix<'_>) -> Value,
-    ) -> Result<Value, Problem> {
         let weights = format!("{name}.weight");
         let ([_, inputs], tensor) = (self.tensors.shape(&weights)?, self.tensors.read(&weights)?);
-        let product = product(&mut self.graph, &Matrix { numbers: &tensor.numbers, inputs });
+        let product = x.times(&mut self.graph, &Matrix { numbers: &tensor.numbers, inputs });
         self.optional("Add", product, &format!("{name}.bias"))
     }
 
@@ -91,7 +106,7 @@ impl Layers<'_> {
     pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
         let is_gated = self.config.activation == Activation::SwiGlu;
         let [first, second] = if is_gated { ["weights_in", "weights_out"] } else { ["fc1", "fc2"] };
-        let (x, second) = (self.operand(x), format!("{name}.{second}"));
+        let (x, second) = (self.normed_operand(x), format!("{name}.{second}"));
         let (x, [_, width]) =
             (self.linear(&x, &format!("{name}.{first}"))?, self.tensors.shape(&format!("{second}.weight"))?);
         let x = match self.config.activation {
@@ -104,15 +119,8 @@ impl Layers<'_> {
                 self.graph.op("Mul", &[&gate, &x])
             }
         };
-        // Most of the error of quantization arises here: a few of these activations are far larger than the others.
-        let block = [128, 64, 32, 16].into_iter().find(|block| width.is_multiple_of(*block));
-        match block.filter(|_| self.precision == Precision::Int8 && std::env::var_os("NOBLOCK").is_none()) {
-            Some(block) => self.linear_by(&second, |graph, weights| blockwise_product(graph, &x, weights, block)),
-            None => {
-                let x = self.operand(&x);
-                self.linear(&x, &second)
-            }
-        }
+        let x = self.operand(&x);
+        self.linear(&x, &second)
     }
 
     /// All blocks: `{prefix}.0`, `{prefix}.1` and so on.
@@ -135,7 +143,7 @@ impl Layers<'_> {
         let name = |layer: &str| format!("{block}.{layer}");
         let [queries, keys, values, after] = names.attention.map(name);
         let normed = self.norm(x, &name(names.norms[0]))?;
-        let all = self.operand(&normed);
+        let all = self.normed_operand(&normed);
         let (keys, values) = (self.linear(&all, &keys)?, self.linear(&all, &values)?);
         let (x, asking) = match output {
             Output::All => (x.clone(), all),

@@ -1,11 +1,11 @@
 //! The towers for pictures: vision transformers (Dosovitskiy et al. 2020). Each takes `[batch, 3, height, width]`.
 
+use super::Precision;
 use super::config::Architecture;
-use super::graph::{BuiltGraph, GraphBuilder, Value};
+use super::graph::{BuiltGraph, Value};
 use super::layers::{BlockNames, CLIP_BLOCK, Layers, Output};
 use super::onnx::Attribute;
 use super::quantize::{Matrix, Operand};
-use super::{Precision, Transformer};
 use crate::error::Problem;
 
 const DINO_BLOCK: BlockNames = BlockNames {
@@ -40,10 +40,12 @@ const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
 };
 
 /// The graph for pictures of `size`: height and width.
-pub(super) fn graph(model: &Transformer, size: [usize; 2], precision: Precision) -> Result<BuiltGraph, Problem> {
-    let (graph, config) = (GraphBuilder::default(), model.config.pictures);
-    let mut layers = Layers { graph, tensors: &model.tensors, config, precision, is_causal: false };
-    let embeddings = match model.architecture() {
+pub(super) fn graph(
+    mut layers: Layers<'_>,
+    architecture: Architecture,
+    size: [usize; 2],
+) -> Result<BuiltGraph, Problem> {
+    let embeddings = match architecture {
         Architecture::Siglip => {
             let x = layers.tokens(size, &SIGLIP_EMBEDDING)?;
             let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::All)?;

@@ -2,7 +2,8 @@
 //!
 //! Weights have a scale for each output, and activations one for each token (vector-wise quantization: Dettmers et al.
 //! 2022). A few tokens of a vision transformer are a thousand times larger than the others, so one scale for all would
-//! erase those. It would also make an embedding depend on the other pictures of its batch.
+//! erase those. It would also make an embedding depend on the other pictures of its batch. Where a few channels of a token
+//! are that large, too, each block of channels has its own scale.
 
 use std::str::FromStr;
 
@@ -14,13 +15,15 @@ const MAX_WEIGHT: f32 = 63.0;
 /// Largest quantized activation, before [`ZERO_POINT`] is added.
 const MAX_ACTIVATION: f32 = 127.0;
 const ZERO_POINT: u8 = 128;
+/// Sizes of blocks that the runtime has, the preferred first.
+const BLOCKS: [usize; 4] = [128, 64, 32, 16];
 
 /// The numbers in which a model from its publisher's files computes. Both give embeddings of the same vector space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precision {
     /// 32-bit floats, as published.
     Float,
-    /// 8-bit integers in the linear layers: a quarter of the memory, and less than half of the time on a CPU.
+    /// 8-bit integers in the linear layers: a quarter of the memory, and about half of the time on a CPU.
     Int8,
 }
 
@@ -47,13 +50,14 @@ pub(super) enum Operand {
     Floats(Value),
     /// Bytes, and the scale of each token.
     Bytes(Value, Value),
+    /// Floats that each product quantizes with a scale for each block of inputs. That takes longer, but a few large inputs
+    /// do less harm.
+    Blocks(Value),
 }
 
 impl Operand {
-    pub(super) fn new(graph: &mut GraphBuilder, x: &Value, precision: Precision) -> Self {
-        if precision == Precision::Float {
-            return Self::Floats(x.clone());
-        }
+    /// Quantizes `x` with a scale for each token.
+    pub(super) fn bytes(graph: &mut GraphBuilder, x: &Value) -> Self {
         let (absolute, last_axis) = (graph.op("Abs", &[x]), graph.integers(&[-1]));
         let largest = graph.op("ReduceMax", &[&absolute, &last_axis]);
         // A token of zeros must not divide by zero.
@@ -68,7 +72,10 @@ impl Operand {
     pub(super) fn times(&self, graph: &mut GraphBuilder, weights: &Matrix<'_>) -> Value {
         let shape = [weights.inputs, weights.numbers.len() / weights.inputs];
         match self {
-            Self::Floats(x) => {
+            Self::Blocks(x) if let Some(block) = BLOCKS.into_iter().find(|block| shape[0].is_multiple_of(*block)) => {
+                blockwise_product(graph, x, weights, block)
+            }
+            Self::Floats(x) | Self::Blocks(x) => {
                 let weights = graph.floats(&shape, &transposed(weights.numbers, weights.inputs));
                 graph.op("MatMul", &[x, &weights])
             }
@@ -84,8 +91,7 @@ impl Operand {
     }
 }
 
-/// As [`Operand::times`], with a scale for each block of inputs. That takes longer, but a few large inputs do less harm.
-pub(super) fn blockwise_product(graph: &mut GraphBuilder, x: &Value, weights: &Matrix<'_>, block: usize) -> Value {
+fn blockwise_product(graph: &mut GraphBuilder, x: &Value, weights: &Matrix<'_>, block: usize) -> Value {
     let (bytes, scales) = scaled_rows(weights.numbers, block, MAX_ACTIVATION, ZERO_POINT);
     let (outputs, blocks) = (weights.numbers.len() / weights.inputs, weights.inputs / block);
     let bytes = graph.constant(onnx::UINT8, &[outputs, blocks, block], bytes);

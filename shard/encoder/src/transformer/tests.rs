@@ -119,10 +119,16 @@ fn errors_say_what_is_wrong_with_the_files() {
         (changed("dinov2", weights, |bytes| bytes.truncate(bytes.len() - 1)), "damaged or incomplete"),
         (changed("dinov2", weights, |bytes| bytes[..8].fill(0xff)), "damaged or incomplete"),
         (changed("dinov2", weights, Vec::clear), "damaged or incomplete"),
-        (changed("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")), "no tensor encoder.layer.1.mlp.fc1"),
+        (
+            changed("dinov2", weights, replace("1.mlp.fc1.weight", "1.mlp.fc7.weight")),
+            "no tensor encoder.layer.1.mlp.fc1",
+        ),
         (changed("dinov2", weights, replace("\"F32\"", "\"I32\"")), "has the type I32"),
         (changed("dinov2", weights, replace("[1,1,32]", "[1,0,32]")), "bytes for the shape"),
-        (changed("clip", "model.safetensors.index.json", replace("\"model-0", "\"../model-0")), "no file in its folder"),
+        (
+            changed("clip", "model.safetensors.index.json", replace("\"model-0", "\"../model-0")),
+            "no file in its folder",
+        ),
     ] {
         let message = start(folder.path(), Int8).err().unwrap_or_else(|| panic!("{says}")).message;
         assert!(message.contains(says), "{says}: {message}");

@@ -4,21 +4,18 @@
 
 use std::sync::Arc;
 
+use super::Transformer;
 use super::config::Architecture;
-use super::graph::{BuiltGraph, GraphBuilder};
+use super::graph::BuiltGraph;
 use super::layers::{CLIP_BLOCK, Layers, Output};
 use super::quantize::Operand;
-use super::{Precision, Transformer};
 use crate::error::Problem;
 
 pub(super) const TOKENS: &str = "text_model.embeddings.token_embedding.weight";
 const POSITIONS: &str = "text_model.embeddings.position_embedding.weight";
 
-pub(super) fn graph(model: &Transformer, precision: Precision) -> Result<BuiltGraph, Problem> {
-    let is_clip = model.architecture() == Architecture::Clip;
-    let (graph, config) = (GraphBuilder::default(), model.config.texts);
-    let mut layers = Layers { graph, tensors: &model.tensors, config, precision, is_causal: is_clip };
-    let [_, width] = model.tensors.shape(TOKENS)?;
+pub(super) fn graph(mut layers: Layers<'_>, architecture: Architecture) -> Result<BuiltGraph, Problem> {
+    let (is_clip, [_, width]) = (architecture == Architecture::Clip, layers.tensors.shape(TOKENS)?);
     let x = layers.graph.input("inputs_embeds", &[Some(1), None, Some(width)]);
     let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, Output::Last)?;
     let x = layers.norm(&x, "text_model.final_layer_norm")?;
