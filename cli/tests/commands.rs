@@ -3,6 +3,7 @@
 // Helpers of tests fail by panicking, as tests do.
 #![allow(clippy::unwrap_used)]
 
+mod model_names;
 #[path = "../../client/tests/support/mod.rs"]
 mod support;
 

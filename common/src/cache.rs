@@ -19,13 +19,6 @@ pub fn onnxruntime() -> Option<PathBuf> {
     Some(folder()?.join(version).join(format!("libonnxruntime.so.{ONNXRUNTIME_VERSION}")))
 }
 
-/// Folder of the model that `omma model get NAME` fetches; it may not exist yet. `None` if `name` is no plain name.
-pub fn model(name: &str) -> Option<PathBuf> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let is_name = name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(plain);
-    is_name.then(folder)?.map(|cache| cache.join("models").join(name))
-}
-
 fn choose(own: Option<OsString>, xdg: Option<OsString>, home: Option<OsString>) -> Option<PathBuf> {
     let set = |value: Option<OsString>| value.filter(|v| !v.is_empty()).map(PathBuf::from);
     set(own)
@@ -37,12 +30,6 @@ fn choose(own: Option<OsString>, xdg: Option<OsString>, home: Option<OsString>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn models_are_in_their_folder() {
-        assert!(model("siglip2-b16").is_none_or(|folder| folder.ends_with("models/siglip2-b16")));
-        assert!(["", "..", "a/b", "/a", ".x"].iter().all(|path| model(path).is_none()));
-    }
 
     #[test]
     fn the_more_specific_variable_wins() {

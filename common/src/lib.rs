@@ -1,7 +1,7 @@
 //! Code that all Omma processes share.
 //!
-//! Pure: [`ids`], [`slot`], [`vector`], [`topk`], [`session`], [`cache`]. With side effects: [`error`], [`deadline`],
-//! [`retry`], [`shutdown`], [`log_limit`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
+//! Pure: [`ids`], [`slot`], [`vector`], [`topk`], [`session`], [`cache`], [`models`]. With side effects: [`error`],
+//! [`deadline`], [`retry`], [`shutdown`], [`log_limit`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
 //! `server` also adds `serve`, `metrics`, `rpc` and `admin`.
 
 #![forbid(unsafe_code)]
@@ -20,6 +20,7 @@ pub mod limits;
 pub mod log_limit;
 #[cfg(feature = "server")]
 pub mod metrics;
+pub mod models;
 pub mod panics;
 pub mod per_value;
 pub mod retry;

@@ -112,10 +112,10 @@ pub struct ShardArgs {
 /// Flags of the encoder.
 #[derive(Debug, Clone, clap::Args)]
 pub struct EncoderArgs {
-    /// Folder of a model in Hugging Face's ONNX layout, or efficientnet-lite0-512: the built-in EfficientNet-Lite0 with embeddings
-    /// of 512 numbers, which take less than half of the memory. If left out: the built-in model with 1280 numbers. A cluster
-    /// cannot change its model.
-    #[arg(long, env = "OMMA_MODEL", value_name = "FOLDER|NAME")]
+    /// The name of a model that `omma model get` has fetched, such as siglip2; or a model's folder; or efficientnet-lite0-512:
+    /// the built-in EfficientNet-Lite0 with embeddings of 512 numbers, which take less than half of the memory. If left out: the
+    /// built-in model with 1280 numbers. A cluster cannot change its model.
+    #[arg(long, env = "OMMA_MODEL", value_name = "NAME|FOLDER")]
     pub model: Option<PathBuf>,
     /// Device that runs the model: auto, cpu, or cuda:N.
     #[arg(long, env = "OMMA_DEVICE", default_value = "auto")]

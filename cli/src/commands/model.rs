@@ -1,40 +1,43 @@
-//! `omma model …`: fetches models with a text tower.
+//! `omma model …`: fetches models from their publishers.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use omma_common::cache;
+use omma_common::models::{self, RECOMMENDED, Recommended};
 use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::http_client::without_password;
-use crate::hub::{RECOMMENDED, Recommended, fetch};
-use crate::output::note;
+use crate::hub::{self, Record, Repository};
 use crate::table::Table;
+use crate::text::thousands;
+
+const OTHER_MODELS: &str = "`omma model get OWNER/NAME` fetches any other size of SigLIP, SigLIP 2, CLIP or DINOv2";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ModelCommand {
-    /// Fetch a model, which `omma serve --model NAME` uses from then on
+    /// Fetch a model from its publisher, for `omma serve --model NAME`
     ///
     /// An interrupted download goes on where it ended. Each file is checked against the digest that the hub has for it.
+    /// Files in the cache of the hub's own tools are not fetched again.
     Get(GetArgs),
-    /// List the models that can be fetched, with their licences
+    /// List the recommended models, with their licences
     List,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
-    /// Name of the model, as `omma model list` shows it.
+    /// A name that `omma model list` shows, such as siglip2; or the repository of any SigLIP, SigLIP 2, CLIP or DINOv2,
+    /// such as facebook/dinov2-base.
     name: String,
     /// Folder for the model, which must not exist yet; one in the cache folder if left out.
     #[arg(long, value_name = "FOLDER")]
     to: Option<PathBuf>,
-    /// Branch, tag or commit of the model's repository.
-    #[arg(long, value_name = "REVISION", default_value = "main")]
-    revision: String,
+    /// Branch, tag or commit of the model's repository. If left out: a fixed commit of a recommended model, else main.
+    #[arg(long, value_name = "REVISION")]
+    revision: Option<String>,
     /// URL of the hub, or of a mirror with the same API.
-    #[arg(long, value_name = "URL", env = "HF_ENDPOINT", default_value = "https://huggingface.co")]
+    #[arg(long, value_name = "URL", env = hub::URL_VARIABLE, default_value = hub::DEFAULT_URL)]
     hub: String,
 }
 
@@ -45,57 +48,100 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
     }
 }
 
-async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
-    let model = RECOMMENDED.iter().find(|model| model.name == args.name).ok_or_else(|| {
-        let names = RECOMMENDED.map(|model| model.name).join(", ");
-        CliError::Usage(format!(
-            "there is no model {:?}; there are {names}. For another one, put its ONNX export into a folder and name that: \
-             `omma serve --model FOLDER`",
-            args.name
-        ))
-    })?;
-    let folder = args.to.clone().or_else(|| cache::model(model.name));
-    let folder = folder.ok_or_else(|| CliError::Usage("there is no cache folder: name a folder with --to".into()))?;
-    let place = folder.display().to_string();
-    if folder.exists() {
-        note(format!("{place} is there already; delete it to fetch it again."));
-    } else {
-        let hub = without_password(&args.hub);
-        note(format!("Fetching {} MB from {}/{} …", model.megabytes, hub, model.repository));
-        fetch(&args.hub, model, &args.revision, &folder).await?;
+/// Fetches the value of `--model` if it is a recommended model that is not there yet. Other repositories need
+/// `omma model get`, because a mistyped folder looks like one.
+pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
+    if let Some(name) = model.to_str().filter(|name| models::recommended(name).is_some() && !model.exists()) {
+        let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
+        fetch(&GetArgs { name: name.to_owned(), to: None, revision: None, hub }).await?;
     }
-    let Recommended { name, repository, licence, .. } = model;
-    context.output.result(
-        || json!({ "name": name, "folder": folder, "repository": repository, "licence": licence }),
-        || {
-            let value = if args.to.is_some() { place.as_str() } else { *name };
-            format!(
-                "{name} is in {place}. Licence: {licence}.\n\nUse it with a data folder of its own, since embeddings \
-                 of different models cannot be compared:\n  omma serve --model {value} --data NEW_FOLDER"
-            )
-        },
-    )
+    Ok(())
+}
+
+/// Fetches the model unless it is there. Returns its folder.
+async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
+    let name = args.name.as_str();
+    let repository = models::repository(name).ok_or_else(|| {
+        let names = RECOMMENDED.map(|model| model.name).join(", ");
+        CliError::Usage(format!("there is no model {name:?}; there are {names}, and {OTHER_MODELS}"))
+    })?;
+    let no_cache = || CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into());
+    let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
+    let record = if folder.exists() {
+        existing(Record::read(&folder), repository, args.revision.as_deref()).map_err(|content| {
+            CliError::Usage(format!("{} exists, and has {content}; name a new folder with --to", folder.display()))
+        })?
+    } else {
+        let revision = args.revision.as_deref().or(models::recommended(name).map(|model| model.commit));
+        let repository = Repository::new(&args.hub, repository, hub::cache_folder().as_deref())?;
+        repository.fetch(revision.unwrap_or("main"), &folder).await?
+    };
+    Ok((folder, record))
+}
+
+/// The record of a folder if it has the wanted model, else what it has. A folder is never replaced: a cluster may
+/// depend on its weights.
+fn existing(record: Option<Record>, repository: &str, revision: Option<&str>) -> Result<Record, String> {
+    let record = record.ok_or("no model that Omma has fetched")?;
+    if record.repository != repository || revision.is_some_and(|revision| revision != record.revision) {
+        return Err(format!("{} at commit {}", record.repository, record.revision));
+    }
+    Ok(record)
+}
+
+async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
+    let (folder, Record { repository, revision, .. }) = fetch(&args).await?;
+    let (name, licence) = (&args.name, models::recommended(&args.name).map(|model| model.licence));
+    let json = || json!({ "name": name, "folder": folder, "repository": repository, "revision": revision, "licence": licence });
+    let human = || {
+        let place = folder.display().to_string();
+        let value = if args.to.is_some() { &place } else { name };
+        format!(
+            "{repository} at commit {revision} is in {place}.\nLicence: {}.\n\n\
+             Embeddings of different models cannot be compared, so give it a new data folder and index your pictures there:\n  \
+             omma serve --model {value} --data NEW_FOLDER",
+            licence.unwrap_or("see the repository")
+        )
+    };
+    context.output.result(json, human)
 }
 
 fn list(context: &Context) -> Result<(), CliError> {
-    let fetched = |model: &Recommended| cache::model(model.name).filter(|folder| folder.is_dir());
+    let fetched = |model: &Recommended| models::folder(model.name).filter(|folder| folder.is_dir());
     let json = || {
         let model = |model: &Recommended| {
             json!({
-                "name": model.name, "repository": model.repository, "licence": model.licence, "purpose": model.purpose,
-                "megabytes": model.megabytes, "folder": fetched(model),
+                "name": model.name, "repository": model.repository, "revision": model.commit, "licence": model.licence,
+                "purpose": model.purpose, "megabytes": model.megabytes, "measured": model.is_measured,
+                "folder": fetched(model),
             })
         };
         json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>() })
     };
     let human = || {
-        let mut table = Table::new(&["name", ">MB", "licence", "", ""]);
+        let mut table = Table::new(&["name", "for", "repository", ">MB", "licence", "measured", "fetched"]);
+        let yes_or_no = |is| if is { "yes" } else { "no" };
         for model in &RECOMMENDED {
-            let there = if fetched(model).is_some() { "fetched" } else { "" };
-            let cells = [model.name, &model.megabytes.to_string(), model.licence, model.purpose, there];
+            let size = thousands(model.megabytes.into());
+            let (measured, there) = (yes_or_no(model.is_measured), yes_or_no(fetched(model).is_some()));
+            let cells = [model.name, model.purpose, model.repository, &size, model.licence, measured, there];
             table.row(cells.map(str::to_owned));
         }
-        format!("{}\nThe built-in model needs no download; it finds things by their names, not scenes.", table.render())
+        let built_in = "The built-in model needs no download; it finds things by their English names, not scenes.";
+        format!("{}\n{OTHER_MODELS}.\n{built_in}", table.render())
     };
     context.output.result(json, human)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_with_something_else_does_not_count_as_fetched() {
+        let record = Record { repository: "a/b".into(), revision: "c0".into(), files: Default::default() };
+        let accepts = |repository, revision| existing(Some(record.clone()), repository, revision).is_ok();
+        assert!(accepts("a/b", None) && accepts("a/b", Some("c0")));
+        assert!(!accepts("a/x", None) && !accepts("a/b", Some("c1")) && existing(None, "a/b", None).is_err());
+    }
 }

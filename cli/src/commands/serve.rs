@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Context;
+use super::model::fetch_if_recommended;
 use crate::exit::CliError;
 use crate::output::{Output, note};
 use crate::processes::{bind, coordinator_flags, given, run_coordinator, run_shard, shard_flags, telemetry};
@@ -118,9 +119,10 @@ impl SecurityArgs {
 /// Settings of the encoder.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct EncoderArgs {
-    /// Folder of a model in Hugging Face's ONNX layout, or efficientnet-lite0-512: the built-in model with embeddings
-    /// that take less than half of the memory. If left out: the built-in model.
-    #[arg(long, value_name = "DIR", env = "OMMA_MODEL")]
+    /// A model's name, such as siglip2, which understands sentences; or a model's folder; or efficientnet-lite0-512: the
+    /// built-in model with embeddings that take less than half of the memory. The models of `omma model list` are
+    /// downloaded once; `omma model get` fetches others. If left out: the built-in model.
+    #[arg(long, value_name = "NAME|FOLDER", env = "OMMA_MODEL")]
     pub(crate) model: Option<PathBuf>,
     /// Device that runs the model: auto, cpu, or cuda:N.
     #[arg(long, default_value = "auto")]
@@ -130,14 +132,27 @@ pub(crate) struct EncoderArgs {
     pub(crate) onnxruntime: Option<PathBuf>,
 }
 
+impl EncoderArgs {
+    /// Downloads the ONNX Runtime library and a recommended model, unless they are there. Shard nodes download nothing.
+    pub(crate) async fn fetch_missing(self) -> Result<Self, CliError> {
+        let onnxruntime = Some(runtime_library::locate(self.onnxruntime).await?);
+        if let Some(model) = &self.model {
+            fetch_if_recommended(model).await?;
+        }
+        Ok(Self { onnxruntime, ..self })
+    }
+}
+
 pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliError> {
     let logging = TelemetryArgs { log_json: args.telemetry.log_json || context.global.json, ..args.telemetry.clone() };
     let _telemetry = telemetry("omma", &logging)?;
     let (of_shard, of_coordinator) = (Probes::default(), Probes::default());
     let _admin = Admin::serve(&args.admin_listen, vec![of_shard.clone(), of_coordinator.clone()]).await?;
     std::fs::create_dir_all(&args.data).map_err(CliError::writing(&args.data))?;
-    let onnxruntime = Some(runtime_library::locate(args.encoder.onnxruntime).await?);
-    let encoder = EncoderArgs { onnxruntime, ..args.encoder };
+    let encoder = tokio::select! {
+        encoder = args.encoder.fetch_missing() => encoder?,
+        () = stdin_eof(), if args.exit_on_stdin_eof => return Ok(()),
+    };
     let nodes = std::slice::from_ref(&args.shard_listen);
     let mut coordinator = coordinator_flags(&args.listen, nodes, &logging.log);
     coordinator.extend(args.security.coordinator_flags().into_iter().chain(dashed(&args.coordinator_flag)));

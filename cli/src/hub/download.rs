@@ -36,9 +36,6 @@ pub(super) async fn download(
         }
     }
     let part = to.with_added_extension(format!("{}.part", file.short_digest()));
-    if let Some(folder) = to.parent() {
-        std::fs::create_dir_all(folder).map_err(CliError::writing(folder))?;
-    }
     let mut pause = FIRST_PAUSE;
     for attempt in 1.. {
         match resume(client, url, file, &part, before, progress).await {

@@ -1,54 +1,168 @@
-//! Fetches models from a hub with Hugging Face's API. Each file is checked against the hub's digest, and interrupted
-//! downloads are continued.
+//! Fetches models from a hub with Hugging Face's API, or takes them from the cache of its tools. Each file is checked
+//! against the hub's digest, and interrupted downloads are continued.
+//!
+//! The hub's own crate is not used: it builds a second HTTP client, without our rules for TLS, proxies and redirects.
 
+mod cache;
 mod download;
 mod listing;
-mod recommended;
+mod record;
 mod request;
+mod selection;
 
-use std::path::Path;
-
-use serde_json::{Value, json};
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
 
 use crate::exit::CliError;
-use crate::http_client::{HttpClient, Settings};
+use crate::http_client::{HttpClient, Settings, without_password};
+use crate::output::note;
 use crate::progress;
-pub(crate) use recommended::{RECOMMENDED, Recommended};
+use crate::text::thousands;
+use cache::CachedRepository;
+use listing::HubFile;
+pub(crate) use record::Record;
 
-/// Fetches the files of `model` into `folder`, which appears when all are there. `hub`: its URL, such as
-/// https://huggingface.co. `revision` is a branch, tag or commit.
-pub(crate) async fn fetch(hub: &str, model: &Recommended, revision: &str, folder: &Path) -> Result<(), CliError> {
-    let client = HttpClient::new(Settings::default()).map_err(|error| CliError::Failed(error.to_string()))?;
-    let (hub, repository) = (hub.trim_end_matches('/'), model.repository);
-    let (commit, all) = listing::read(&client, hub, repository, revision, model.files).await?;
-    let listed = |path: &&str| {
-        let missing =
-            || format!("{repository} has no file {path} at revision {commit}; an older --revision may have it");
-        all.iter().find(|file| file.path == *path).ok_or_else(|| CliError::Failed(missing()))
-    };
-    let files = model.files.iter().map(listed).collect::<Result<Vec<_>, _>>()?;
-    // The folder that has the files until all are complete.
-    let unfinished = folder.with_added_extension("unfinished");
-    let template = "[{bar:32}] {bytes}/{total_bytes} ({bytes_per_sec}, {eta} left) {msg}";
-    let progress = progress::styled(files.iter().map(|file| file.size).fold(0, u64::saturating_add), template);
-    for file in &files {
-        progress.set_message(file.path.clone());
-        let url = format!("{hub}/{repository}/resolve/{commit}/{}", file.path);
-        download::download(&client, &url, file, &unfinished.join(&file.path), &progress).await?;
-    }
-    progress.finish_and_clear();
-    let digests: Value = files.iter().map(|file| (file.path.clone(), file.whole_digest())).collect();
-    let record = json!({
-        "name": model.name,
-        "repository": repository,
-        "revision": commit,
-        "licence": model.licence,
-        "files": digests,
-    });
-    let path = unfinished.join("omma-model.json");
-    std::fs::write(&path, format!("{record:#}\n")).map_err(CliError::writing(&path))?;
-    std::fs::rename(&unfinished, folder).map_err(CliError::writing(folder))
+/// The hub that is asked unless the user names a mirror.
+pub(crate) const DEFAULT_URL: &str = "https://huggingface.co";
+/// The variable that names a mirror.
+pub(crate) const URL_VARIABLE: &str = "HF_ENDPOINT";
+
+/// The cache of the hub's tools on this machine. It may not exist.
+pub(crate) fn cache_folder() -> Option<PathBuf> {
+    cache::folder(|name| std::env::var_os(name))
 }
 
+/// A model's repository, on the hub and in the cache of its tools.
+#[derive(Debug)]
+pub(crate) struct Repository<'a> {
+    client: HttpClient,
+    hub: &'a str,
+    name: &'a str,
+    cached: Option<CachedRepository>,
+}
+
+impl<'a> Repository<'a> {
+    /// `hub` is a URL such as [`DEFAULT_URL`], and `name` has the form `OWNER/NAME`.
+    pub(crate) fn new(hub: &'a str, name: &'a str, cache: Option<&Path>) -> Result<Self, CliError> {
+        let client = HttpClient::new(Settings::default()).map_err(|error| CliError::Failed(error.to_string()))?;
+        let cached = cache.and_then(|cache| CachedRepository::open(cache, name));
+        Ok(Self { client, hub: hub.trim_end_matches('/'), name, cached })
+    }
+
+    /// Fetches the model into `folder`, which appears when all files are there. `revision` is a branch, tag or commit.
+    /// A model that Omma cannot use is refused before anything is written.
+    pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<Record, CliError> {
+        // The commit is resolved first, so that all files are of the same one.
+        let commit = self.commit(revision).await?;
+        let cached = self.cached.as_ref().map(|cached| cached.listing(&commit)).unwrap_or_default();
+        let files = match self.select(&commit, &cached).await {
+            Ok(files) => files,
+            Err(_) => self.select(&commit, &listing::files(&self.client, self.hub, self.name, &commit).await?).await?,
+        };
+        let unfinished = folder.with_added_extension("unfinished");
+        let _lock = lock(&unfinished)?;
+        self.fill(&unfinished, &commit, &files).await?;
+        let files = files.iter().map(|file| (file.path.clone(), file.whole_digest())).collect();
+        let record = Record { repository: self.name.to_owned(), revision: commit, files };
+        remove_others(&unfinished, &record).map_err(CliError::writing(&unfinished))?;
+        record.write(&unfinished)?;
+        std::fs::rename(&unfinished, folder).map_err(CliError::writing(folder))?;
+        Ok(record)
+    }
+
+    /// The commit of `revision`; without a connection to the hub, the one that the cache knows.
+    async fn commit(&self, revision: &str) -> Result<String, CliError> {
+        if listing::is_digest(revision) {
+            return Ok(revision.to_owned());
+        }
+        match listing::commit(&self.client, self.hub, self.name, revision).await {
+            Err(error @ CliError::Unavailable(_)) => self.cached.as_ref().and_then(|c| c.commit(revision)).ok_or(error),
+            answer => answer,
+        }
+    }
+
+    /// The model's files among those of `listing`.
+    async fn select(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
+        let unusable = |why| CliError::Failed(format!("{} cannot be used: {why}", self.name));
+        let config = self.read(commit, selection::find(listing, selection::CONFIG).map_err(unusable)?).await?;
+        let index = match selection::index(listing) {
+            Some(index) => Some(self.read(commit, index).await?),
+            None => None,
+        };
+        selection::select(listing, &config, index.as_deref()).map_err(unusable)
+    }
+
+    /// The content of a small text file.
+    async fn read(&self, commit: &str, file: &HubFile) -> Result<String, CliError> {
+        let blob = self.blob(file).filter(|_| file.size <= request::MOST_BYTES as u64);
+        let bytes = match blob.and_then(|blob| std::fs::read(blob).ok()).filter(|bytes| file.has_content(bytes)) {
+            Some(bytes) => bytes.into(),
+            None => request::read(&self.client, &self.url(commit, file)).await?,
+        };
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// Puts checked copies of `files` into `folder`.
+    async fn fill(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
+        let (name, hub) = (self.name, without_password(self.hub));
+        match total_size(files.iter().filter(|file| self.blob(file).is_none())) {
+            0 => note(format!("{name} is in the hub's cache on this machine; checking its files …")),
+            bytes => note(format!("Fetching {} MB from {hub}/{name} …", thousands(bytes.div_ceil(1_000_000)))),
+        }
+        let template = "[{bar:32}] {decimal_bytes}/{decimal_total_bytes} ({decimal_bytes_per_sec}, {eta} left) {msg}";
+        let progress = progress::styled(total_size(files.iter()), template);
+        for file in files {
+            let to = folder.join(&file.path);
+            progress.set_message(file.path.clone());
+            if let Some(blob) = self.blob(file) {
+                cache::link_or_copy(&blob, &to).await.map_err(CliError::writing(&to))?;
+            }
+            download::download(&self.client, &self.url(commit, file), file, &to, &progress).await?;
+            if let Some(cached) = &self.cached {
+                // The cache may be read-only, or have the file already. Omma does not depend on it.
+                let _ = cached.add(commit, file, &to).await;
+            }
+        }
+        progress.finish_and_clear();
+        Ok(())
+    }
+
+    fn blob(&self, file: &HubFile) -> Option<PathBuf> {
+        self.cached.as_ref()?.blob(file)
+    }
+
+    fn url(&self, commit: &str, file: &HubFile) -> String {
+        format!("{}/{}/resolve/{commit}/{}", self.hub, self.name, file.path)
+    }
+}
+
+fn total_size<'a>(files: impl Iterator<Item = &'a HubFile>) -> u64 {
+    files.map(|file| file.size).fold(0, u64::saturating_add)
+}
+
+/// Creates `folder`, and keeps other processes from fetching into it while the result lives.
+fn lock(folder: &Path) -> Result<File, CliError> {
+    let file = std::fs::create_dir_all(folder).and_then(|()| File::open(folder)).map_err(CliError::writing(folder))?;
+    // Some network file systems cannot lock folders. The digests still keep damaged files out.
+    if let Err(TryLockError::WouldBlock) = file.try_lock() {
+        let folder = folder.display();
+        return Err(CliError::Failed(format!("another process is fetching into {folder}; wait until it has ended")));
+    }
+    Ok(file)
+}
+
+/// Removes what an interrupted download of another commit has left.
+fn remove_others(folder: &Path, record: &Record) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() && !record.files.contains_key(&*entry.file_name().to_string_lossy()) {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod fake_hub;
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,20 @@
 //! Requests to a hub, and their errors.
 
 use std::fmt::Display;
+use std::time::Duration;
 
+use bytes::Bytes;
 use reqwest::header::{ACCEPT_ENCODING, HeaderMap, HeaderValue, RANGE};
 use reqwest::{Response, StatusCode};
 use url::Url;
 
-use crate::exit::CliError;
-use crate::http_client::{HttpClient, RequestError, without_password};
+use crate::exit::{CliError, innermost};
+use crate::http_client::{HttpClient, RequestError, read_at_most, without_password};
+
+/// Size limit of an answer that is read as a whole.
+pub(super) const MOST_BYTES: usize = 8 << 20;
+/// Time limit for the body of such an answer.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The connection failed or broke.
 pub(super) fn broken(url: &str, reason: impl Display) -> CliError {
@@ -41,5 +48,20 @@ pub(super) async fn get(client: &HttpClient, url: &str, begin: u64) -> Result<Re
     }
     let is_passing = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
     let error = if is_passing { CliError::Unavailable } else { CliError::Failed };
-    Err(error(format!("{} answered {status}{}", without_password(at.as_str()), client.route(at))))
+    // The hub answers 401 for a repository that does not exist, too.
+    let advice = match status {
+        StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => {
+            "; check the name and the revision of the repository, which must be public"
+        }
+        _ => "",
+    };
+    Err(error(format!("{} answered {status}{}{advice}", without_password(at.as_str()), client.route(at))))
+}
+
+/// The whole of a small answer.
+pub(super) async fn read(client: &HttpClient, url: &str) -> Result<Bytes, CliError> {
+    let mut answer = get(client, url, 0).await?;
+    let body = tokio::time::timeout(TIMEOUT, read_at_most(&mut answer, MOST_BYTES)).await;
+    let body = body.map_err(|late| broken(url, late))?.map_err(|error| broken(url, innermost(&error)))?;
+    body.ok_or_else(|| no_hub(url, format!("its answer is larger than {} MiB", MOST_BYTES >> 20)))
 }

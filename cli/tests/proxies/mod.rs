@@ -19,7 +19,7 @@ async fn every_command_asks_the_proxy_and_names_it() {
         ("http_proxy", "", "index http://far.invalid/a.jpg"),
         ("HTTP_PROXY", "http://far.invalid", "index s3://photos"),
         ("https_proxy", "https://far.invalid", "restore --from s3://backups/a"),
-        ("HTTPS_PROXY", "", "model get dinov2-small --hub https://far.invalid"),
+        ("HTTPS_PROXY", "", "model get someone/model --hub https://far.invalid"),
     ] {
         let mut command = place.omma(&words.split(' ').collect::<Vec<_>>());
         for name in ["http_proxy", "https_proxy", "no_proxy"] {

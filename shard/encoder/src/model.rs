@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use omma_common::cache;
 use omma_common::error::ApiError;
+use omma_common::models;
 
 use super::error::{no_encoder, unusable_model};
 use super::layout;
@@ -37,7 +37,7 @@ impl ModelSource {
     /// Parses `--model`: the name of a built-in model, a folder, or the name of a model that `omma model get` has
     /// fetched.
     pub fn named(model: PathBuf) -> Self {
-        let fetched = |name: &str| cache::model(name).filter(|folder| !model.exists() && folder.is_dir());
+        let fetched = |name: &str| models::folder(name).filter(|folder| !model.exists() && folder.is_dir());
         match model.to_str() {
             Some(BUILT_IN_NAME) => Self::BuiltIn,
             Some(COMPACT_NAME) => Self::BuiltInCompact,

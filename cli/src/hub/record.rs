@@ -1,0 +1,31 @@
+//! The file in a fetched model's folder that says where the model is from.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::exit::CliError;
+
+const NAME: &str = "omma-model.json";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) repository: String,
+    /// The commit.
+    pub(crate) revision: String,
+    /// The digest of each file.
+    pub(crate) files: BTreeMap<String, String>,
+}
+
+impl Record {
+    /// `None` if Omma has fetched no model into `folder`.
+    pub(crate) fn read(folder: &Path) -> Option<Self> {
+        serde_json::from_slice(&std::fs::read(folder.join(NAME)).ok()?).ok()
+    }
+
+    pub(super) fn write(&self, folder: &Path) -> Result<(), CliError> {
+        let path = folder.join(NAME);
+        std::fs::write(&path, format!("{:#}\n", serde_json::json!(self))).map_err(CliError::writing(&path))
+    }
+}

@@ -1,0 +1,105 @@
+//! The names of models, as `omma model get` and `--model` accept them: a recommended model's name, or `OWNER/NAME` of a
+//! repository on the hub.
+
+use std::path::PathBuf;
+
+use crate::cache;
+
+/// Advice for those whose words the built-in model does not know, without a full stop.
+pub const SENTENCES_ADVICE: &str =
+    "`omma model get siglip2` fetches a model that understands whole sentences, in many languages";
+
+/// A model with a short name, in its publisher's repository.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Recommended {
+    /// Name on the command line.
+    pub name: &'static str,
+    /// `OWNER/NAME` on the hub.
+    pub repository: &'static str,
+    /// The commit that is fetched, so that all nodes of a cluster get the same weights.
+    pub commit: &'static str,
+    /// Licence of the weights.
+    pub licence: &'static str,
+    /// What it is good for.
+    pub purpose: &'static str,
+    /// Approximate size of all files.
+    pub megabytes: u32,
+    /// Whether Omma's results with these weights have been measured.
+    pub is_measured: bool,
+}
+
+/// Models with a text tower come first, best first.
+pub const RECOMMENDED: [Recommended; 3] = [
+    Recommended {
+        name: "siglip2",
+        repository: "google/siglip2-base-patch16-224",
+        commit: "75de2d55ec2d0b4efc50b3e9ad70dba96a7b2fa2",
+        licence: "Apache-2.0",
+        purpose: "sentences in many languages",
+        megabytes: 1535,
+        is_measured: true,
+    },
+    // The main branch of OpenAI's own B/32 has no safetensors.
+    Recommended {
+        name: "clip-b32",
+        repository: "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
+        commit: "1a25a446712ba5ee05982a381eed697ef9b435cf",
+        licence: "MIT",
+        purpose: "English sentences",
+        megabytes: 607,
+        is_measured: false,
+    },
+    Recommended {
+        name: "dinov2-small",
+        repository: "facebook/dinov2-small",
+        commit: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
+        licence: "Apache-2.0",
+        purpose: "pictures only, no words",
+        megabytes: 88,
+        is_measured: true,
+    },
+];
+
+/// The recommended model with this name or repository.
+pub fn recommended(name: &str) -> Option<&'static Recommended> {
+    RECOMMENDED.iter().find(|model| model.name == name || model.repository == name)
+}
+
+/// The repository that `name` stands for. `None` if it is neither a recommended model nor of the form `OWNER/NAME`.
+pub fn repository(name: &str) -> Option<&str> {
+    let is_repository = || name.split_once('/').is_some_and(|(owner, name)| is_plain(owner) && is_plain(name));
+    recommended(name).map(|model| model.repository).or_else(|| is_repository().then_some(name))
+}
+
+/// The folder into which `omma model get NAME` fetches; it may not exist yet. `None` if `name` stands for no
+/// repository, or if there is no cache folder.
+pub fn folder(name: &str) -> Option<PathBuf> {
+    Some(cache::folder()?.join("models").join(repository(name)?))
+}
+
+/// Whether `name` can be one part of a path or URL as it is.
+pub fn is_plain(name: &str) -> bool {
+    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(plain)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_and_its_repository_are_the_same_model() {
+        for model in &RECOMMENDED {
+            assert_eq!((recommended(model.name), recommended(model.repository)), (Some(model), Some(model)));
+            assert_eq!(folder(model.name), folder(model.repository));
+        }
+        assert!(folder("google/siglip2-large").is_none_or(|folder| folder.ends_with("models/google/siglip2-large")));
+    }
+
+    #[test]
+    fn other_paths_are_no_repositories() {
+        for path in ["", "..", "siglip", "/a", "a/", "./a", "../a", "a/..", "a/b/c", "a/b?c", "a/b c", "https://a/b"] {
+            assert_eq!(repository(path), None, "{path}");
+        }
+    }
+}
