@@ -18,15 +18,20 @@ pub(crate) struct Tile {
     pub(crate) is_framed: bool,
 }
 
+/// What was searched for.
+#[derive(Debug, Clone)]
+pub(crate) enum Query {
+    Picture { caption: String, thumbnail: Option<Vec<u8>> },
+    Text(String),
+}
+
 /// One query with its hits, best first.
 #[derive(Debug, Clone)]
 pub(crate) struct Row {
     pub(crate) title: String,
     /// Text beside the title.
     pub(crate) note: String,
-    /// Caption of the query's picture.
-    pub(crate) caption: String,
-    pub(crate) thumbnail: Option<Vec<u8>>,
+    pub(crate) query: Query,
     pub(crate) hits: Vec<Tile>,
 }
 
@@ -54,6 +59,7 @@ section { margin: 0 0 1.2rem; padding: 1rem; background: var(--card); border: 1p
   border-radius: 12px; }
 .row { display: flex; gap: 1rem; }
 .query { flex: 0 0 200px; padding-right: 1rem; border-right: 1px solid var(--line); }
+q { font: 1.35rem/1.3 Georgia, serif; }
 .hits { flex: 1; display: grid; grid-template-columns: repeat(5, 1fr); gap: .8rem; min-width: 0; }
 figure { margin: 0; min-width: 0; }
 img, .none { display: block; width: 100%; aspect-ratio: 4 / 3; object-fit: contain; background: var(--paper);
@@ -95,13 +101,17 @@ fn render(sheet: &Sheet) -> String {
 
 fn row(row: &Row) -> String {
     let hits: String = row.hits.iter().map(tile).collect();
+    let query = match &row.query {
+        Query::Picture { caption, thumbnail } => {
+            format!("{}<figcaption>{}</figcaption>", picture(thumbnail.as_deref(), &row.title), escape(caption))
+        }
+        Query::Text(text) => format!("<q>{}</q>", escape(text)),
+    };
     format!(
-        "<section>\n<h2>{} <small>{}</small></h2>\n<div class=\"row\">\n<figure class=\"query\">{}\
-         <figcaption>{}</figcaption></figure>\n<div class=\"hits\">\n{hits}</div>\n</div>\n</section>\n",
+        "<section>\n<h2>{} <small>{}</small></h2>\n<div class=\"row\">\n<figure class=\"query\">{query}\
+         </figure>\n<div class=\"hits\">\n{hits}</div>\n</div>\n</section>\n",
         escape(&row.title),
         escape(&row.note),
-        picture(row.thumbnail.as_deref(), &row.title),
-        escape(&row.caption),
     )
 }
 
@@ -149,11 +159,11 @@ mod tests {
         let row = Row {
             title: "mirrored".into(),
             note: "Took 3 ms.".into(),
-            caption: id.into(),
-            thumbnail: Some(vec![9]),
+            query: Query::Picture { caption: id.into(), thumbnail: Some(vec![9]) },
             hits: vec![tile(true), Tile { thumbnail: None, ..tile(false) }],
         };
-        Sheet { title: id.into(), lead: id.into(), rows: vec![row], facts: vec![format!("saw {id}")] }
+        let sentence = Row { query: Query::Text(id.into()), hits: Vec::new(), ..row.clone() };
+        Sheet { title: id.into(), lead: id.into(), rows: vec![row, sentence], facts: vec![format!("saw {id}")] }
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! `omma demo`: runs a cluster on this machine, stores pictures, searches with altered copies, and kills a node.
+//! `omma demo`: runs a cluster on this machine, stores pictures, searches by sentences and with altered copies, and kills
+//! a node.
 
 mod child;
 mod cluster;
 mod outage;
 mod probe;
 mod searching;
+mod sentences;
 mod transforms;
 
 use std::io::IsTerminal;
@@ -15,7 +17,7 @@ use std::time::Duration;
 use clap::Args;
 use omma_client::attributes::{integer, string};
 use omma_common::shutdown::Shutdown;
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::commands::Context;
@@ -29,22 +31,25 @@ use crate::indexing::origin::Origin;
 use crate::indexing::{
     Failure, FileSelection, Inputs, PictureFile, RecordTrust, Settings, Tally, index, list_selected,
 };
-use crate::samples::samples;
+use crate::progress;
+use crate::samples::{Pictures, samples};
 use crate::sheet::Sheet;
 use crate::text::{count, duration};
-use crate::{progress, runtime_library};
 use cluster::{Cluster, GROUPS, NODES, is_ready};
 use outage::outage;
 use searching::search_copies;
+use sentences::{OF_EVERYDAY, OF_SAMPLES, search_sentences};
 
 const COLLECTION: &str = "photos";
 /// Longest time until a new cluster answers. Most of it is for loading the model.
 const START_BOUND: Duration = Duration::from_secs(120);
 /// One picture of this many is stored only during the outage.
 const HELD_BACK: usize = 5;
+const SENTENCES_HINT: &str =
+    "\n`omma demo --model siglip2` also searches by whole sentences; it downloads 1.5 GB once.";
 
 /// Starts a coordinator and three shard nodes on loopback, stores pictures, searches with altered copies of them, kills
-/// a node with SIGKILL and reports the effects.
+/// a node with SIGKILL and reports the effects. With `--model siglip2` it also searches by sentences.
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
     /// Folder of pictures. If left out: a sample from npm or PyPI.
@@ -89,10 +94,9 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
     let data = args.data.unwrap_or_else(|| temporary.path().to_owned());
     std::fs::create_dir_all(&data).map_err(CliError::writing(&data))?;
 
-    let (found, folder_story) = blocking("looking for pictures", || pictures(args.folder)).await??;
-    output.say(format!("{}: {folder_story}.", count(found.len() as u64, "picture", "pictures")))?;
-    let onnxruntime = Some(runtime_library::locate(args.encoder.onnxruntime).await?);
-    let encoder = EncoderArgs { onnxruntime, ..args.encoder };
+    let (found, pictures) = blocking("looking for pictures", || pictures(args.folder)).await??;
+    output.say(format!("{}: {}.", count(found.len() as u64, "picture", "pictures"), pictures.story))?;
+    let encoder = args.encoder.fetch_missing().await?;
     let mut cluster = Cluster::start(&data, &encoder, context.global.timeout)?;
     let (status, started) = cluster.wait_until("the cluster is ready", START_BOUND, is_ready).await?;
     let encoder = status.nodes.first().and_then(|node| node.encoder.clone()).unwrap_or_default();
@@ -112,46 +116,58 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
     stored.retain(|file| !tally.failures.iter().any(|failure| failure.id == file.id));
     let known = stored.first().ok_or_else(|| CliError::Failed("none of the pictures could be stored".into()))?;
 
+    let has_text_tower = !encoder.text_tower.is_empty();
+    let sentences = match (has_text_tower, pictures.are_described) {
+        (false, _) => &[],
+        (true, true) => OF_SAMPLES,
+        (true, false) => OF_EVERYDAY,
+    };
+    let described = search_sentences(&cluster.omma, COLLECTION, sentences, &stored, output).await?;
     let searched = search_copies(&cluster.omma, COLLECTION, &stored, output).await?;
     let found = format!("{} of {}", searched.first, searched.rows.len());
     let verdict = format!("{found} altered copies were found at rank 1.");
     output.say(format!("\n{verdict}"))?;
     let outage = outage(&mut cluster, COLLECTION, known, held_back, output).await?;
 
-    let lead = format!(
-        "Left: an altered copy of a stored picture. Right: its nearest stored images with their scores; the picture it \
-         was made from is framed. {found} were found at rank 1."
-    );
     let facts = [ingested, verdict].into_iter().chain(outage.facts.iter().cloned()).collect();
-    let sheet = Sheet { title: "Omma: contact sheet".into(), lead, rows: searched.rows, facts }.write(&args.sheet)?;
-    let failed = |failure: &Failure| json!({ "id": failure.id, "reason": failure.reason });
+    let rows = described.rows.into_iter().chain(searched.rows).collect();
+    let sheet = Sheet { title: "Omma: contact sheet".into(), lead: lead(has_text_tower, &found), rows, facts };
+    let sheet = sheet.write(&args.sheet)?;
     let summary = || {
         json!({
-            "ingest": {
-                "images": tally.stored(),
-                "bytes": tally.bytes_sent,
-                "seconds": tally.took.as_secs_f64(),
-                "failed": tally.failures.iter().map(failed).collect::<Vec<_>>(),
-            },
+            "ingest": ingest_json(&tally),
+            "sentences": described.json,
             "searches": searched.json,
             "outage": outage.json,
             "facts": outage.facts,
             "contact_sheet": sheet.display().to_string(),
         })
     };
-    output.result(summary, || format!("\nContact sheet: {}", sheet.display()))?;
+    let advice = if has_text_tower { "" } else { SENTENCES_HINT };
+    output.result(summary, || format!("\nContact sheet: {}{advice}", sheet.display()))?;
     Ok((cluster, temporary))
 }
 
-/// The pictures, and a description of them. Blocks.
-fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, String), CliError> {
-    let (folder, story) = match given {
-        Some(folder) => (folder.clone(), format!("from {}", folder.display())),
-        None => samples().map(|(folder, story)| (folder, story.to_owned()))?,
+/// The introduction of the contact sheet. `found` is "7 of 8".
+fn lead(has_sentences: bool, found: &str) -> String {
+    let sentences = "First come sentences, each with its nearest stored images, even if none of them fits; not every model \
+                     knows other languages than English. Pictures follow. ";
+    format!(
+        "{}Left: an altered copy of a stored picture. Right: its nearest stored images with their scores; the picture it \
+         was made from is framed. {found} were found at rank 1.",
+        if has_sentences { sentences } else { "" }
+    )
+}
+
+/// The files of the given folder, or of the samples. Blocks.
+fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, Pictures), CliError> {
+    let pictures = match given {
+        Some(folder) => Pictures { story: format!("from {}", folder.display()), folder, are_described: false },
+        None => samples()?,
     };
-    match list_selected(&folder, &FileSelection::default()).files {
-        files if files.is_empty() => Err(CliError::Usage(format!("{} holds no pictures", folder.display()))),
-        files => Ok((files, story)),
+    match list_selected(&pictures.folder, &FileSelection::default()).files {
+        files if files.is_empty() => Err(CliError::Usage(format!("{} holds no pictures", pictures.folder.display()))),
+        files => Ok((files, pictures)),
     }
 }
 
@@ -199,6 +215,16 @@ fn attributes(file: &PictureFile) -> Attributes {
         attributes.insert("folder".to_owned(), string(folder));
     }
     attributes
+}
+
+fn ingest_json(tally: &Tally) -> Value {
+    let failed = |failure: &Failure| json!({ "id": failure.id, "reason": failure.reason });
+    json!({
+        "images": tally.stored(),
+        "bytes": tally.bytes_sent,
+        "seconds": tally.took.as_secs_f64(),
+        "failed": tally.failures.iter().map(failed).collect::<Vec<_>>(),
+    })
 }
 
 fn ingested(tally: &Tally) -> String {

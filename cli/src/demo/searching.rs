@@ -1,8 +1,5 @@
 //! Searches with altered copies of stored pictures.
 
-use std::collections::HashMap;
-use std::path::PathBuf;
-
 use omma_client::proto::SearchResponse;
 use omma_client::{Omma, SearchOptions, query};
 use serde_json::{Value, json};
@@ -13,12 +10,12 @@ use crate::exit::CliError;
 use crate::indexing::PictureFile;
 use crate::json;
 use crate::output::{Output, note};
-use crate::sheet::{Row, Tile};
+use crate::sheet::{Query, Row, Tile};
 use crate::table::Table;
 use crate::text::{duration, proto_duration};
 
 /// Hits shown for each query.
-const K: u32 = 5;
+pub(super) const K: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Searched {
@@ -34,7 +31,6 @@ pub(super) async fn search_copies(
     stored: &[PictureFile],
     output: Output,
 ) -> Result<Searched, CliError> {
-    let paths: HashMap<String, PathBuf> = stored.iter().map(|f| (f.id.clone(), f.path.clone())).collect();
     let mut searched = Searched::default();
     for (transform, i) in TRANSFORMS.iter().zip(spread(stored.len(), TRANSFORMS.len())) {
         let original = &stored[i];
@@ -57,9 +53,8 @@ pub(super) async fn search_copies(
         searched.rows.push(Row {
             title: transform.label.into(),
             note: timings,
-            caption: format!("made from {}", original.id),
-            thumbnail: Some(query_thumbnail),
-            hits: tiles(&answer, &original.id, &paths).await,
+            query: Query::Picture { caption: format!("made from {}", original.id), thumbnail: Some(query_thumbnail) },
+            hits: tiles(&answer, Some(&original.id), stored).await,
         });
     }
     Ok(searched)
@@ -82,16 +77,17 @@ async fn prepare(original: &PictureFile, transform: &'static Transform) -> Optio
     altering.await.ok()?.ok()
 }
 
-async fn tiles(answer: &SearchResponse, original: &str, paths: &HashMap<String, PathBuf>) -> Vec<Tile> {
+/// The hits with their thumbnails; `original` is framed.
+pub(super) async fn tiles(answer: &SearchResponse, original: Option<&str>, stored: &[PictureFile]) -> Vec<Tile> {
     let mut tiles = Vec::new();
     for hit in &answer.hits {
-        let path = paths.get(&hit.id).cloned();
+        let path = stored.iter().find(|file| file.id == hit.id).map(|file| file.path.clone());
         let reading = tokio::task::spawn_blocking(move || thumbnail(&open(&path?).ok()?).ok());
         tiles.push(Tile {
             caption: hit.id.clone(),
             score: hit.score,
             thumbnail: reading.await.ok().flatten(),
-            is_framed: hit.id == original,
+            is_framed: original == Some(&hit.id),
         });
     }
     tiles
@@ -104,11 +100,15 @@ fn describe(rank: Option<usize>, answer: &SearchResponse) -> String {
         Some(rank) => format!("found at rank {rank} in {}", duration(total)),
         None => format!("not among the first {K}, in {}", duration(total)),
     };
+    format!("{verdict}\n{}", hits_table(answer))
+}
+
+pub(super) fn hits_table(answer: &SearchResponse) -> String {
     let mut table = Table::new(&[">  rank", ">score", "id"]);
     for (i, hit) in answer.hits.iter().enumerate() {
         table.row([(i + 1).to_string(), format!("{:.4}", hit.score), hit.id.clone()]);
     }
-    format!("{verdict}\n{}", table.render())
+    table.render()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use omma_client::ReadOptions;
 use super::measure::Labels;
 use super::run::{Outcome, QueryResult, Variant};
 use crate::exit::CliError;
-use crate::sheet::{Row, Sheet, Tile};
+use crate::sheet::{Query, Row, Sheet, Tile};
 
 /// Hits of each query on the sheet.
 const HITS: usize = 10;
@@ -54,8 +54,7 @@ async fn row(side: &Variant, judged: &QueryResult, labels: &Labels) -> Result<Ro
     Ok(Row {
         title: judged.class.clone(),
         note: format!("average precision {:.3}", judged.quality.average_precision),
-        caption: judged.id.clone(),
-        thumbnail: query,
+        query: Query::Picture { caption: judged.id.clone(), thumbnail: query },
         hits: hits.iter().map(tile).collect(),
     })
 }
