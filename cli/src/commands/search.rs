@@ -9,6 +9,7 @@ use omma_client::proto::{Consistency, Embedding, Filter, GroupBy, Query, SearchR
 use omma_client::{SearchOptions, filter, query};
 use omma_common::error::Reason;
 use omma_common::limits::{DEFAULT_K, MAX_K};
+use omma_common::models::SENTENCES_ADVICE;
 use serde_json::json;
 
 use super::{Context, nothing_found};
@@ -202,7 +203,7 @@ pub(crate) fn number(least: f32, most: f32) -> impl Fn(&str) -> Result<f32, Stri
 fn human(answer: &SearchResponse, found: String) -> String {
     let mut out = found;
     if !answer.unknown_words.is_empty() {
-        out.push_str(&format!("\nUnknown words, ignored: {}.\n", answer.unknown_words.join(", ")));
+        out.push_str(&format!("\nUnknown words, ignored: {}.\n{SENTENCES_ADVICE}.\n", answer.unknown_words.join(", ")));
     }
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));

@@ -172,7 +172,8 @@ class Gallery(list[_Record]):
 
 def unknown_words_message(words: Iterable[str]) -> str:
     """Explains unexpected hits: a misspelled word is a common reason."""
-    return f"the model does not know these words, and ignored them: {', '.join(words)}"
+    advice = "`omma model get siglip2` fetches a model that understands whole sentences, in many languages"
+    return f"the model does not know these words, and ignored them: {', '.join(words)}. {advice}"
 
 
 def _line(record: Hit | Image) -> str:

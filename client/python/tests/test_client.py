@@ -231,12 +231,12 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
 
 def test_unknown_words_are_said(db: omma.Client, photos: omma.Collection) -> None:
     photos.put("a", draw(1))
-    with pytest.warns(UserWarning, match="does not know these words, and ignored them: zzqx$") as warned:
+    with pytest.warns(UserWarning, match="does not know these words, and ignored them: zzqx. `omma model get siglip2`") as warned:
         hits = photos.search(text="dog zzqx")
     assert warned[0].filename == __file__, "the warning names the caller's line"
     assert hits.unknown_words == ("zzqx",) and len(hits) == 1
-    assert "ignored them: zzqx</p>" in hits._repr_html_()
-    with pytest.warns(UserWarning, match="ignored them: zzqx, grblfx$") as warned:
+    assert "ignored them: zzqx. " in hits._repr_html_()
+    with pytest.warns(UserWarning, match="ignored them: zzqx, grblfx[.]") as warned:
         photos.search_many([{"text": "dog zzqx"}, {"text": "cat grblfx"}, {"text": "bird zzqx"}])
     assert (len(warned), warned[0].filename) == (1, __file__)
 

@@ -8,6 +8,7 @@ use futures::{StreamExt, TryFutureExt};
 use omma_client::filter::{all_of, not};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
+use omma_common::models::SENTENCES_ADVICE;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -66,7 +67,7 @@ impl TargetResolver<'_> {
     fn resolve_colours_only(&self, encoded: EncodedQuery) -> Result<EncodedQuery, ApiError> {
         if !encoded.unknown_words.is_empty() {
             let words: Vec<_> = encoded.unknown_words.iter().map(|word| format!("{word:?}")).collect();
-            let text = format!("the model does not know {}", words.join(", "));
+            let text = format!("the model does not know {}. {SENTENCES_ADVICE}", words.join(", "));
             return Err(ApiError::new(Reason::InvalidArgument, text));
         }
         let dimension = self.0.collection.dimension();

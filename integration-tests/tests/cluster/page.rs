@@ -45,6 +45,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     filter(&mut browser).await?;
     by_keyboard(&mut browser).await?;
     type_without_focus(&mut browser).await?;
+    unknown_words(&mut browser).await?;
     browser.evaluate("location.hash = '#/cluster'").await?;
     browser.wait("document.querySelector('#cluster h1').textContent === 'All is well'").await?;
     browser.wait("document.querySelector('#cluster').innerText.includes('half within')").await?;
@@ -152,5 +153,20 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     browser.wait("document.querySelector('#panel.query')").await?;
     let after_picture = browser.evaluate(written).await?;
     ensure!(after_picture == "vase on a table", "{after_picture}");
+    Ok(())
+}
+
+/// Checks that unknown words lead to the command that helps, whether the search is refused or goes on without them.
+async fn unknown_words(browser: &mut Browser) -> Result<()> {
+    for (text, place) in [("a quokka and a cat", "#notice"), ("Hund", "#text-error")] {
+        let ask =
+            format!("document.querySelector('#text').value = '{text}'; document.querySelector('#ask').requestSubmit()");
+        browser.evaluate(&ask).await?;
+        let command =
+            browser.wait(&format!("document.querySelector('{place}:not([hidden]) code').textContent")).await?;
+        ensure!(command == "omma model get siglip2", "{text}: {command}");
+    }
+    // Chromium logs the refusal.
+    browser.problems.retain(|problem| !problem.contains("status of 400"));
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::models::SENTENCES_ADVICE;
 
 use super::device::Device;
 use super::error::no_encoder;
@@ -46,9 +47,9 @@ impl TextEncoder {
         match model.is_built_in().then(|| Words::built_in(model.projection.clone())).flatten() {
             Some(words) => Self::Words(words),
             None => Self::Missing(no_encoder(format!(
-                "the model {name} has no text tower, so pictures cannot be found by words. Put its text_model.onnx and \
-                 tokenizer.json beside the image tower and restart the node (stored collections stay valid), or search \
-                 with a picture"
+                "the model {name} has no text tower, so pictures cannot be found by words. If it is an ONNX export that \
+                 lacks only its text_model.onnx and tokenizer.json, add them and restart the node (stored collections stay \
+                 valid). Otherwise {SENTENCES_ADVICE}"
             ))),
         }
     }

@@ -1,6 +1,6 @@
 // The bar at the top: the collection, the words, the filter.
 import { facetsOf, showFacets } from './facets.js';
-import { $, byTouch, el, plural } from './ui.js';
+import { $, byTouch, el, plural, withCommands } from './ui.js';
 
 /** Collections whose model has refused a search by words. */
 const wordless = new Set();
@@ -9,7 +9,7 @@ const wordless = new Set();
 export function fieldError(field, message = '') {
   const place = $(`#${field}-error`);
   place.hidden = !message;
-  place.textContent = message;
+  place.replaceChildren(...withCommands(message));
   $(`#${field}`).setAttribute('aria-invalid', Boolean(message));
   if (message) $('#facets').hidden = true;
 }

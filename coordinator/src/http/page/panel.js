@@ -1,11 +1,12 @@
 // The panel for the query: first an invitation; then the query's picture with its frame, or a line above the hits.
-import { $, byTouch, copy, count, el, inWords, plural, say } from './ui.js';
+import { $, byTouch, copy, count, el, inWords, plural, say, withCommands } from './ui.js';
 import { choosePicture } from './picture_input.js';
 import { CropFrame } from './crop.js';
 import { thumbnail } from './thumbnails.js';
 
 /** Default endpoint of the command line. */
 const USUAL_ENDPOINT = 'http://127.0.0.1:7700';
+const SENTENCES_ADVICE = '`omma model get siglip2` fetches a model that understands whole sentences, in many languages.';
 
 const corners = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
 const button = (text, onclick, className = 'plain') => el('button', { className, onclick }, text);
@@ -15,7 +16,7 @@ export function tellError(message = '') {
   const place = $('#notice');
   if (!place) return;
   place.hidden = !message;
-  place.textContent = message;
+  place.replaceChildren(...withCommands(message));
 }
 
 /** Without a query: invites the user to drop a picture. `refusal`: why the last picture could not be read.
@@ -133,7 +134,7 @@ export function showSum({ query, part, text, marks, filter, alike, answer }, sho
   $('#among').textContent = about.join('');
   if (unknown?.length) {
     const words = inWords(unknown.map((word) => `“${word}”`));
-    tellError(`Nothing is known of ${words}; searched for the rest.`);
+    tellError(`Nothing is known of ${words}; searched for the rest. ${SENTENCES_ADVICE}`);
   }
   say(`${found}. ${plural(shown, 'picture')} shown.`);
 }

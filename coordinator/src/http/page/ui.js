@@ -15,6 +15,9 @@ export function el(name, properties = {}, ...children) {
   return node;
 }
 
+/** The parts of a message, with its commands, such as `omma status`, as code. */
+export const withCommands = (message) => message.split(/`(omma [^`]+)`/).map((part, i) => (i % 2 ? el('code', {}, part) : part));
+
 /** "1,204". Does not use `toLocaleString`, whose first call takes longer than a search. */
 export const count = (n) => String(n).replace(/\B(?=(\d{3})+(\.|$))/g, ',');
 /** "0.4 MB", "27 MB", "1,204 MB". */
