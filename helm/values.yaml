@@ -139,9 +139,9 @@ shard:
     # What happens to the disks of removed pods. Delete loses data if pods are removed without draining.
     # @schema {enum: [Retain, Delete]}
     whenScaled: Retain
-  # Another model than the built-in one: a folder in Hugging Face's ONNX layout. It cannot change after the first install.
+  # Another model than the built-in one: a folder from `omma model get siglip2 --to FOLDER`. It cannot change after the first install.
   model:
-    # Volume with the model, such as {persistentVolumeClaim: {claimName: clip, readOnly: true}}.
+    # Volume with the model, such as {persistentVolumeClaim: {claimName: models, readOnly: true}}.
     volume: {}
     # Folder of the model within the volume.
     folder: ""

@@ -65,7 +65,8 @@ async def local(
     """Starts a server on this machine, and connects to it. The server stops with the program, even if that is killed.
 
     - `folder`: the server's data folder. It is created if it does not exist, and keeps all collections for the next start.
-    - `model`: a model folder in Hugging Face's ONNX layout. Default: the built-in model.
+    - `model`: a model's name or folder. Default: the built-in model. "siglip2" understands sentences; the first start
+      downloads 1.5 GB, which `omma model get siglip2` does ahead, with a progress bar.
     - `arguments`: more arguments of `omma serve`, such as `["--device", "cuda:0"]`.
 
     The server listens on free ports of the loopback interface: see `Client.address` and `Client.http_url`. A second call
