@@ -54,11 +54,7 @@ impl<'a> Repository<'a> {
     pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<Record, CliError> {
         // The commit is resolved first, so that all files are of the same one.
         let commit = self.commit(revision).await?;
-        let cached = self.cached.as_ref().map(|cached| cached.listing(&commit)).unwrap_or_default();
-        let files = match self.select(&commit, &cached).await {
-            Ok(files) => files,
-            Err(_) => self.select(&commit, &listing::files(&self.client, self.hub, self.name, &commit).await?).await?,
-        };
+        let files = self.files(&commit).await?;
         let unfinished = folder.with_added_extension("unfinished");
         let _lock = lock(&unfinished)?;
         self.fill(&unfinished, &commit, &files).await?;
@@ -70,14 +66,23 @@ impl<'a> Repository<'a> {
         Ok(record)
     }
 
-    /// The commit of `revision`; without a connection to the hub, the one that the cache knows.
+    /// The commit of `revision`; if the hub does not tell it, the one that the cache knows.
     async fn commit(&self, revision: &str) -> Result<String, CliError> {
         if listing::is_digest(revision) {
             return Ok(revision.to_owned());
         }
-        match listing::commit(&self.client, self.hub, self.name, revision).await {
-            Err(error @ CliError::Unavailable(_)) => self.cached.as_ref().and_then(|c| c.commit(revision)).ok_or(error),
-            answer => answer,
+        let answer = listing::commit(&self.client, self.hub, self.name, revision).await;
+        answer.or_else(|error| self.cached.as_ref().and_then(|cached| cached.commit(revision)).ok_or(error))
+    }
+
+    /// The model's files. The hub is asked first, since only it knows the size of a file that the cache has truncated.
+    async fn files(&self, commit: &str) -> Result<Vec<HubFile>, CliError> {
+        match listing::files(&self.client, self.hub, self.name, commit).await {
+            Ok(listing) => self.select(commit, &listing).await,
+            Err(error) => {
+                let cached = self.cached.as_ref().map(|cached| cached.listing(commit)).unwrap_or_default();
+                self.select(commit, &cached).await.map_err(|_| error)
+            }
         }
     }
 
