@@ -150,8 +150,8 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
 
 /// The introduction of the contact sheet. `found` is "7 of 8".
 fn lead(has_sentences: bool, found: &str) -> String {
-    let sentences = "First come sentences, each with its nearest stored images, even if none of them fits; not every model \
-                     knows other languages than English. Pictures follow. ";
+    let sentences = "The first rows show sentences with their nearest stored images, even if none of them fits. Some \
+                     models know only English. The other rows show searches by pictures. ";
     format!(
         "{}Left: an altered copy of a stored picture. Right: its nearest stored images with their scores; the picture it \
          was made from is framed. {found} were found at rank 1.",

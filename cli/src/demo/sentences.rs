@@ -11,27 +11,27 @@ use crate::json;
 use crate::output::Output;
 use crate::sheet::{Query, Row};
 
-/// A sentence and its language.
+/// A sentence, and the title of its row: its language and meaning.
 pub(super) type Sentence = (&'static str, &'static str);
 
 /// Descriptions of some of the sample pictures.
 pub(super) const OF_SAMPLES: &[Sentence] = &[
-    ("a little boy in a red suit", "English"),
-    ("an astronaut walking on the moon", "English"),
-    ("sailing ships on a canal in Venice", "English"),
-    ("Polarlicht, aus dem Weltall gesehen", "German"),
-    ("un planeta con anillos", "Spanish"),
-    ("一对金耳环", "Chinese"),
+    ("a little boy in a red suit", "in English"),
+    ("an astronaut walking on the moon", "in English"),
+    ("sailing ships on a canal in Venice", "in English"),
+    ("Polarlicht, aus dem Weltall gesehen", "in German: polar lights, seen from space"),
+    ("un planeta con anillos", "in Spanish: a planet with rings"),
+    ("一对金耳环", "in Chinese: a pair of gold earrings"),
 ];
 
 /// Scenes that many folders of photos have.
 pub(super) const OF_EVERYDAY: &[Sentence] = &[
-    ("people sitting around a table", "English"),
-    ("an animal looking into the camera", "English"),
-    ("a street at night", "English"),
-    ("ein Sonnenuntergang am Meer", "German"),
-    ("un plato de comida", "Spanish"),
-    ("山上的雪", "Chinese"),
+    ("people sitting around a table", "in English"),
+    ("an animal looking into the camera", "in English"),
+    ("a street at night", "in English"),
+    ("ein Sonnenuntergang am Meer", "in German: a sunset by the sea"),
+    ("un plato de comida", "in Spanish: a plate of food"),
+    ("山上的雪", "in Chinese: snow on the mountains"),
 ];
 
 /// Searches with each sentence, and prints the hits.
@@ -43,13 +43,13 @@ pub(super) async fn search_sentences(
     output: Output,
 ) -> Result<Searched, CliError> {
     let mut searched = Searched::default();
-    for &(text, language) in sentences {
+    for &(text, title) in sentences {
         let answer = omma.search(collection, query::text(text, K), &SearchOptions::default()).await?;
         let timings = answer.timings.as_ref().map(where_time_went).unwrap_or_default();
-        output.say(format!("\n\"{text}\":\n{}  {timings}", hits_table(&answer)))?;
+        output.say(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&answer)))?;
         searched.json.push(json!({ "text": text, "response": json::search_response(&answer) }));
         searched.rows.push(Row {
-            title: format!("described in {language}"),
+            title: title.into(),
             note: timings,
             query: Query::Text(text.into()),
             hits: tiles(&answer, None, stored).await,

@@ -112,7 +112,7 @@ impl<'a> Repository<'a> {
         let (name, hub) = (self.name, without_password(self.hub));
         match total_size(files.iter().filter(|file| self.blob(file).is_none())) {
             0 => note(format!("{name} is in the hub's cache on this machine; checking its files …")),
-            bytes => note(format!("Fetching {} MB from {hub}/{name} …", thousands(bytes.div_ceil(1_000_000)))),
+            bytes => note(format!("Fetching {} MB from {hub}/{name} …", thousands((bytes / 1_000_000).max(1)))),
         }
         let template = "[{bar:32}] {decimal_bytes}/{decimal_total_bytes} ({decimal_bytes_per_sec}, {eta} left) {msg}";
         let progress = progress::styled(total_size(files.iter()), template);
