@@ -4689,6 +4689,10 @@ pub struct GetMetadataResponse {
     /// Leaders that this node knows, so that a coordinator need not search for them.
     #[prost(message, repeated, tag = "2")]
     pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
+    /// That of this node's model; absent if that is not the cluster's model. It is not replicated, so that it can be
+    /// improved without a new cluster.
+    #[prost(message, optional, tag = "3")]
+    pub calibration: ::core::option::Option<Calibration>,
 }
 impl ::prost::Name for GetMetadataResponse {
     const NAME: &'static str = "GetMetadataResponse";
@@ -4698,6 +4702,43 @@ impl ::prost::Name for GetMetadataResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.GetMetadataResponse".into()
+    }
+}
+/// What a model's scores mean, for each kind of query. Absent: not known.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Calibration {
+    #[prost(message, optional, tag = "1")]
+    pub pictures: ::core::option::Option<ScoreScale>,
+    #[prost(message, optional, tag = "2")]
+    pub texts: ::core::option::Option<ScoreScale>,
+}
+impl ::prost::Name for Calibration {
+    const NAME: &'static str = "Calibration";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Calibration".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Calibration".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct ScoreScale {
+    /// The usual score of images that have nothing to do with the query.
+    #[prost(float, tag = "1")]
+    pub unrelated: f32,
+    /// The lowest score of images that match. Greater than unrelated.
+    #[prost(float, tag = "2")]
+    pub alike: f32,
+}
+impl ::prost::Name for ScoreScale {
+    const NAME: &'static str = "ScoreScale";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ScoreScale".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ScoreScale".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

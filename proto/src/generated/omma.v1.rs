@@ -5278,6 +5278,10 @@ pub struct Query {
     /// satisfy find all anyway.
     #[prost(float, optional, tag = "10")]
     pub accuracy: ::core::option::Option<f32>,
+    /// Leave out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain, and perhaps none.
+    /// FAILED_PRECONDITION if the hits would have no relevance.
+    #[prost(float, optional, tag = "11")]
+    pub min_relevance: ::core::option::Option<f32>,
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7, 8")]
     pub target: ::core::option::Option<query::Target>,
 }
@@ -5313,7 +5317,8 @@ impl ::prost::Name for Query {
     }
 }
 /// Combines several targets: finds the images nearest to the weighted sum of their embeddings. Stored images that are
-/// targets are not among the hits.
+/// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
+/// of the same weight.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Mixture {
     /// 1 to 16 targets.
@@ -5438,7 +5443,7 @@ impl ::prost::Name for SearchResponse {
 pub struct Hit {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Cosine similarity to the query: -1 to 1.
+    /// Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query.
     #[prost(float, tag = "2")]
     pub score: f32,
     #[prost(btree_map = "string, message", tag = "3")]
@@ -5446,6 +5451,11 @@ pub struct Hit {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
+    /// The score on a scale that is the same for all models and queries: 0 to 1. Images that match have 0.5 or more, and
+    /// unrelated ones about 0.05. An embedding as a target counts as a picture's. Absent if the model is not calibrated, or
+    /// the collection has a vector space of its own.
+    #[prost(float, optional, tag = "4")]
+    pub relevance: ::core::option::Option<f32>,
 }
 impl ::prost::Name for Hit {
     const NAME: &'static str = "Hit";
