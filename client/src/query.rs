@@ -4,6 +4,9 @@ use bytes::Bytes;
 use omma_proto::v1::weighted_target::Target as Part;
 use omma_proto::v1::{Embedding, Filter, GroupBy, Mixture, Query, WeightedTarget, query::Target};
 
+/// The lowest relevance of images that really match a query, with every model: a value for `Query::min_relevance`.
+pub const ALIKE: f32 = 0.5;
+
 fn of(target: Target, k: u32) -> Query {
     Query { target: Some(target), k, ..Query::default() }
 }

@@ -74,6 +74,8 @@ reasons! {
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
     /// The vector space of the collection is not that of the encoder.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;
+    /// A query asks for relevance, but it is not known what the scores of the collection's model mean.
+    NotCalibrated = "NOT_CALIBRATED", FailedPrecondition, None;
     /// The node has no encoder.
     NoEncoder = "NO_ENCODER", FailedPrecondition, None;
     /// Another replica leads the group. Metadata: `leader_node_id`, and `leader_address` if known.

@@ -17,6 +17,7 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::VectorSpaceMismatch => {
             "send embeddings of the collection's own vector space, or use a collection of the encoder's vector space"
         }
+        Reason::NotCalibrated => "ask for a minimum score instead, or give the model a calibration.json",
         Reason::NoEncoder => "send embeddings, or start the nodes with a model that can encode this",
         Reason::UnsupportedPicture => "convert it to JPEG or PNG",
         Reason::PictureTooLarge | Reason::MessageTooLarge => "send it smaller, or in smaller parts",

@@ -205,7 +205,8 @@ impl Store {
                 top.push((id.clone(), score));
             }
         }
-        let hit = |(id, score): (String, f32)| Hit { attributes: images[&id].attributes.clone(), id, score };
+        let hit =
+            |(id, score): (String, f32)| Hit { attributes: images[&id].attributes.clone(), id, score, relevance: None };
         Ok(top.into_sorted().into_iter().map(hit).collect())
     }
 }

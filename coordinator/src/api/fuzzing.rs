@@ -259,7 +259,7 @@ mod tests {
         let filter = Some(of(Condition::Negation(Box::new(of(Condition::AllOf(both))))));
         let target = Some(Target::Embedding(pb::Embedding { values: vec![0.6, 0.8] }));
         let group_by = Some(pb::GroupBy { attribute: "size".into(), max_hits: 2 });
-        pb::Query { target, filter, k: 10, min_score: Some(0.5), group_by, accuracy: Some(2.0) }
+        pb::Query { target, filter, k: 10, min_score: Some(0.5), min_relevance: None, group_by, accuracy: Some(2.0) }
     }
 
     fn image() -> pb::NewImage {

@@ -12,6 +12,7 @@ pub(crate) mod fuzzing;
 mod get;
 mod ingest;
 mod list;
+mod mixture;
 mod moves;
 mod nodes;
 mod pages;

@@ -18,6 +18,7 @@ use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
 use crate::scatter::coverage::time_for_groups;
 use crate::scatter::merge::{Answers, EncodedQuery, Merge, RequestOptions};
+use crate::scatter::relevance::lowest_score;
 
 /// Most queries of one batch that are encoded or fetched at once.
 const PREPARED_AT_ONCE: usize = 16;
@@ -95,11 +96,20 @@ async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Res
     filter::check(&format!("{path}.filter"), query.filter.as_ref())?;
     let k = validate::k(&format!("{path}.k"), query.k, limits)?;
     let min_score = validate::min_score(&format!("{path}.min_score"), query.min_score)?;
+    let min_relevance = validate::min_relevance(&format!("{path}.min_relevance"), query.min_relevance)?;
     let accuracy = validate::accuracy(&format!("{path}.accuracy"), query.accuracy)?;
     let by = validate::group_by(&format!("{path}.group_by"), query.group_by, limits)?;
     let parts = validate::target_parts(&path, query.target, limits)?;
     let encoded = TargetResolver(reader).resolve(&path, parts).await?;
+    let relevant = min_relevance
+        .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
+    let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
     Ok(EncodedQuery { k, min_score, accuracy, by, filter: query.filter, ..encoded })
+}
+
+fn not_calibrated(path: &str) -> ApiError {
+    let problem = "cannot be used: the model of this collection is not calibrated for such a query";
+    ApiError::bad_field(Reason::NotCalibrated, format!("{path}.min_relevance"), problem)
 }
 
 async fn search_groups(

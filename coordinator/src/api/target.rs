@@ -14,6 +14,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
 use super::get::stored_embedding;
+use super::mixture::{self, Term};
 use super::validate::{self, QueryTerm};
 use crate::error::RetryAction;
 use crate::metrics::ENCODE_SECONDS;
@@ -30,35 +31,40 @@ pub(super) struct TargetResolver<'a>(pub(super) GroupReader<'a>);
 impl TargetResolver<'_> {
     /// Finds the embedding of each part and adds them up by weight.
     pub(super) async fn resolve(&self, path: &str, mut parts: Vec<QueryTerm>) -> Result<EncodedQuery, ApiError> {
+        let calibration = self.0.context.cluster().calibration(self.0.collection);
+        let is_text = |part: &QueryTerm| matches!(part.target, Target::Text(_));
         if let [QueryTerm { weight: 1.0, .. }] = parts[..]
             && let Some(part) = parts.pop()
         {
-            let encoded = Box::pin(self.part(part)).await?;
+            let scale = if is_text(&part) { calibration.texts } else { calibration.pictures };
+            let encoded = EncodedQuery { scale, ..Box::pin(self.part(part)).await? };
             // Only texts that name no known thing have such an embedding.
             let is_zero = encoded.embedding.iter().all(|byte| *byte == 0);
             return if is_zero { self.resolve_colours_only(encoded) } else { Ok(encoded) };
         }
-        let weights: Vec<f32> = parts.iter().map(|part| part.weight).collect();
+        let kinds: Vec<_> = parts.iter().map(|part| (part.weight, is_text(part))).collect();
         let encoded = try_join_all(parts.into_iter().map(|part| self.part(part))).await?;
-        let (mut whole, mut preferred) = (EncodedQuery::default(), Vec::new());
+        let (mut whole, mut preferred, mut terms) = (EncodedQuery::default(), Vec::new(), Vec::new());
         let longest = encoded.iter().map(|part| part.timings).max_by_key(|t| t.encode.map(|t| (t.seconds, t.nanos)));
         whole.timings = longest.unwrap_or_default();
-        let mut sum = vec![0.0; self.0.collection.dimension()];
-        for (part, weight) in encoded.into_iter().zip(weights) {
-            let values =
+        for (part, (weight, is_text)) in encoded.into_iter().zip(kinds) {
+            let embedding =
                 vector::from_bytes(&part.embedding).map_err(|e| ApiError::new(Reason::Internal, e.to_string()))?;
-            sum.iter_mut().zip(values).for_each(|(sum, value)| *sum += weight * value);
+            if embedding.iter().any(|value| *value != 0.0) {
+                terms.push(Term { embedding, weight, is_text });
+            }
             whole.without.extend(part.without);
             whole.unknown_words.extend(part.unknown_words);
             preferred.extend(part.preferred.map(|filter| if weight < 0.0 { not(filter) } else { filter }));
         }
         whole.preferred = (!preferred.is_empty()).then(|| all_of(preferred));
-        if sum.iter().all(|value| *value == 0.0) && (whole.preferred.is_some() || !whole.unknown_words.is_empty()) {
-            return self.resolve_colours_only(whole);
+        match mixture::sum(&terms, calibration, self.0.collection.dimension()) {
+            Some((sum, scale)) => Ok(EncodedQuery { embedding: vector::to_bytes(&sum), scale, ..whole }),
+            None if whole.preferred.is_some() || !whole.unknown_words.is_empty() => {
+                self.resolve_colours_only(EncodedQuery { scale: calibration.texts, ..whole })
+            }
+            None => Err(ApiError::field(format!("{path}.mixture"), "has parts that cancel each other out")),
         }
-        let cancelled = |_| ApiError::field(format!("{path}.mixture"), "has parts that cancel each other out");
-        vector::normalise(&mut sum, self.0.collection.dimension()).map_err(cancelled)?;
-        Ok(EncodedQuery { embedding: vector::to_bytes(&sum), ..whole })
     }
 
     /// Resolves a target whose texts name no known thing. If they only name colours, its embedding is about equally far

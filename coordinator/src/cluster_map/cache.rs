@@ -12,7 +12,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{GetMetadataRequest, GetMetadataResponse};
+use omma_proto::internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -40,6 +40,8 @@ pub(crate) struct ClusterCache {
     pub(crate) nodes: Nodes,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) leaders: watch::Sender<Leaders>,
+    /// The calibration of the cluster's model, as a node last reported it.
+    calibration: Mutex<Calibration>,
     /// When a node last answered a poll.
     last_contact: Mutex<Option<Instant>>,
     refreshes: SingleFlight,
@@ -53,6 +55,7 @@ impl ClusterCache {
             nodes,
             map: watch::Sender::default(),
             leaders: watch::Sender::default(),
+            calibration: Mutex::default(),
             last_contact: Mutex::default(),
             refreshes: SingleFlight::default(),
             linearizable_refreshes: SingleFlight::default(),
@@ -87,6 +90,12 @@ impl ClusterCache {
     /// The map, if there is one yet.
     pub(crate) fn known_map(&self) -> Option<Arc<ClusterMap>> {
         self.map.borrow().clone()
+    }
+
+    /// What scores in `collection` mean. Nothing is known of vector spaces other than the model's.
+    pub(crate) fn calibration(&self, collection: &Collection) -> Calibration {
+        let is_models = self.map.borrow().as_ref().is_some_and(|m| m.encoder_space == collection.entry.vector_space);
+        if is_models { *self.calibration.lock() } else { Calibration::default() }
     }
 
     /// The map. Polls for it if there is none yet.
@@ -205,6 +214,9 @@ impl ClusterCache {
             return false;
         }
         *self.last_contact.lock() = Some(Instant::now());
+        if let Some(calibration) = answer.calibration {
+            *self.calibration.lock() = calibration;
+        }
         self.leaders.send_if_modified(|leaders| {
             // `count()` and not `any()`, because every hint must be processed.
             answer.leaders.iter().filter(|h| leaders.observe_term(h.group_id, h.leader_node_id, h.term)).count() > 0
@@ -250,6 +262,7 @@ impl ClusterCache {
         tracing::warn!(before = known.cluster_id, now = metadata.cluster_id, "the shard nodes form another cluster");
         self.leaders.send_replace(Leaders::default());
         self.map.send_replace(None);
+        *self.calibration.lock() = Calibration::default();
         true
     }
 }

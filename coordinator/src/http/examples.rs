@@ -16,12 +16,12 @@ pub(super) const NEW_IMAGES: &str = r#"{"images": [{"id": "a.jpg", "picture": "/
 pub(super) const IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"]}"#;
 pub(super) const GET_IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"], "embedding": false, "thumbnail": false}"#;
 pub(super) const FILTER: &str = r#"{"filter": "price < 10", "allow_unknown_attributes": false, "collection_uid": 7}"#;
-pub(super) const QUERY: &str = r#"[{"text": "a ship on the sea", "k": 50, "filter": "price < 10", "min_score": 0.5,
-    "accuracy": 1.5, "group_by": "product", "group_size": 1, "attributes": true}, {"like": "a.jpg"}, {"picture": "/9j/"},
+pub(super) const QUERY: &str = r#"[{"text": "a ship on the sea", "k": 50, "filter": "price < 10", "min_score": 0.1,
+    "min_relevance": 0.5, "accuracy": 1.5, "group_by": "product", "group_size": 1, "attributes": true}, {"like": "a.jpg"}, {"picture": "/9j/"},
     {"embedding": [0.6, 0.8]}, {"parts": [{"like": "a.jpg"}, {"text": "snow", "weight": -0.5}, {"picture": "/9j/"},
     {"embedding": [0.6, 0.8]}]}]"#;
-pub(super) const QUERIES: &str = r#"{"queries": [{"like": "a.jpg", "k": 5, "filter": "price < 10", "min_score": 0.5,
-    "accuracy": 1.5, "group_by": "product", "group_size": 1, "attributes": true}, {"text": "snow"}, {"picture": "/9j/"},
+pub(super) const QUERIES: &str = r#"{"queries": [{"like": "a.jpg", "k": 5, "filter": "price < 10", "min_score": 0.1,
+    "min_relevance": 0.5, "accuracy": 1.5, "group_by": "product", "group_size": 1, "attributes": true}, {"text": "snow"}, {"picture": "/9j/"},
     {"embedding": [0.6, 0.8]}, {"parts": [{"like": "a.jpg"}, {"text": "snow", "weight": -0.5}]}]}"#;
 pub(super) const GROUP_COUNT: &str = r#"{"group_count": 4}"#;
 
@@ -62,12 +62,14 @@ pub(super) const DELETED_MATCHING: &str =
 pub(super) const COUNTS: &str = r#"{"image_count": 3, "attributes": {"colour": {"values": [{"value": "red", "image_count": 2},
     {"value": 5, "image_count": 1}, {"value": 0.5, "image_count": 1}, {"value": true, "image_count": 1},
     {"value": {"time": "2024-05-01T12:00:00Z"}, "image_count": 1}], "truncated": false}}, "unknown_attributes": ["colur"]}"#;
-pub(super) const HITS: &str = r#"{"hits": [{"id": "a.jpg", "score": 0.93, "attributes": {"colour": "red", "price": 5,
-    "weight": 0.5, "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}}],
+pub(super) const HITS: &str = r#"{"hits": [{"id": "a.jpg", "score": 0.93, "relevance": 0.98, "attributes": {"colour": "red", "price": 5,
+    "weight": 0.5, "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}},
+    {"id": "b.jpg", "score": 0.41, "relevance": null}],
     "unknown_words": ["quokka"], "unknown_attributes": ["colur"], "coverage": {"groups_asked": 2, "groups_answered": 1,
     "failures": [{"group_id": 2, "code": 14, "message": "did not answer"}]}, "timings": {"total_ms": 12.5, "encode_ms": 9.5,
     "decode_ms": 1.5, "encode_queue_ms": 0.5, "inference_ms": 7.5, "fan_out_ms": 2.5, "merge_ms": 0.5}}"#;
-pub(super) const HITS_OF_EACH: &str = r#"{"results": [{"hits": [{"id": "a.jpg", "score": 0.93, "attributes": {"price": 5}}],
+pub(super) const HITS_OF_EACH: &str = r#"{"results": [{"hits": [{"id": "a.jpg", "score": 0.93, "relevance": 0.98, "attributes": {"price": 5}},
+    {"id": "b.jpg", "score": 0.41, "relevance": null}],
     "unknown_words": ["quokka"], "coverage": {"groups_asked": 2, "groups_answered": 1, "failures": [{"group_id": 2,
     "code": 14, "message": "did not answer"}]}, "timings": {"total_ms": 12.5, "encode_ms": 9.5, "decode_ms": 1.5,
     "encode_queue_ms": 0.5, "inference_ms": 7.5, "fan_out_ms": 2.5, "merge_ms": 0.5}}, {"error": {"code": "NOT_FOUND",

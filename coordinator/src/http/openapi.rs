@@ -69,7 +69,7 @@ fn operation(route: &Route, protocol: &Protocol) -> Value {
 fn parameter_type(name: &str) -> &'static str {
     match name {
         "k" | "group_size" | "page_size" | "max_values" => "integer",
-        "min_score" | "accuracy" => "number",
+        "min_score" | "min_relevance" | "accuracy" => "number",
         "attributes" | "embedding" | "allow_partial" => "boolean",
         _ => "string",
     }

@@ -47,8 +47,18 @@ const NONE: Option<&[&str]> = Some(&[]);
 const EMBEDDING: Option<&[&str]> = Some(&["embedding"]);
 const LIST: Option<&[&str]> = Some(&["filter", "prefix", "order", "order_by", "page_size", "page_token", "embedding"]);
 const COUNT: Option<&[&str]> = Some(&["filter", "by", "max_values"]);
-pub(super) const SEARCH: Option<&[&str]> =
-    Some(&["like", "text", "k", "filter", "min_score", "accuracy", "group_by", "group_size", "attributes"]);
+pub(super) const SEARCH: Option<&[&str]> = Some(&[
+    "like",
+    "text",
+    "k",
+    "filter",
+    "min_score",
+    "min_relevance",
+    "accuracy",
+    "group_by",
+    "group_size",
+    "attributes",
+]);
 /// Any parameter: each one is an attribute of the image.
 const ANY: Option<&[&str]> = None;
 

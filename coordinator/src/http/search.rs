@@ -38,6 +38,7 @@ struct JsonQuery {
     k: u32,
     filter: Option<String>,
     min_score: Option<f32>,
+    min_relevance: Option<f32>,
     accuracy: Option<f32>,
     group_by: Option<String>,
     group_size: u32,
@@ -81,6 +82,7 @@ impl JsonQuery {
             k: rest_request.parsed("k")?.unwrap_or_default(),
             filter: rest_request.text("filter").map(str::to_owned),
             min_score: rest_request.parsed("min_score")?,
+            min_relevance: rest_request.parsed("min_relevance")?,
             accuracy: rest_request.parsed("accuracy")?,
             group_by: rest_request.text("group_by").map(str::to_owned),
             group_size: rest_request.parsed("group_size")?.unwrap_or_default(),
@@ -100,6 +102,7 @@ impl JsonQuery {
             k: if self.k == 0 { other.k } else { self.k },
             filter: self.filter.or(other.filter),
             min_score: self.min_score.or(other.min_score),
+            min_relevance: self.min_relevance.or(other.min_relevance),
             accuracy: self.accuracy.or(other.accuracy),
             group_by: self.group_by.or(other.group_by),
             group_size: if self.group_size == 0 { other.group_size } else { self.group_size },
@@ -125,6 +128,7 @@ impl JsonQuery {
             target,
             k: self.k,
             min_score: self.min_score,
+            min_relevance: self.min_relevance,
             accuracy: self.accuracy,
             filter: parsed_filter(self.filter, path)?,
             group_by,
@@ -240,8 +244,10 @@ pub(super) async fn batch(call: Call) -> Answer {
 }
 
 fn found(answer: &pb::SearchResponse) -> Value {
-    let hit =
-        |hit: &pb::Hit| json!({ "id": hit.id, "score": hit.score, "attributes": attributes::to_json(&hit.attributes) });
+    let hit = |hit: &pb::Hit| {
+        let attributes = attributes::to_json(&hit.attributes);
+        json!({ "id": hit.id, "score": hit.score, "relevance": hit.relevance, "attributes": attributes })
+    };
     let (coverage, timings) = (answer.coverage.clone().unwrap_or_default(), answer.timings.unwrap_or_default());
     let failure = |f: &pb::GroupFailure| json!({ "group_id": f.group_id, "code": f.code, "message": f.message });
     json!({

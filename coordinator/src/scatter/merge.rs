@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupHit, GroupHitsBy, SearchGroupResponse};
+use omma_proto::internal::v1::{GroupHit, GroupHitsBy, ScoreScale, SearchGroupResponse};
 use omma_proto::v1::{Filter, GroupBy, Hit, SearchResponse, SearchTimings};
 
 use super::best_hits::BestHits;
 use super::coverage::{accept, coverage};
 use super::freshness::Freshness;
+use super::relevance::relevance;
 use crate::metrics::PARTIAL;
 
 /// A query whose embedding is known.
@@ -19,6 +20,8 @@ use crate::metrics::PARTIAL;
 pub(crate) struct EncodedQuery {
     /// Unit-length, packed little-endian f32.
     pub(crate) embedding: Bytes,
+    /// What scores mean for this embedding, if that is known.
+    pub(crate) scale: Option<ScoreScale>,
     /// Timings of the part that took longest to encode.
     pub(crate) timings: SearchTimings,
     pub(crate) unknown_words: Vec<String>,
@@ -117,6 +120,7 @@ impl<'a> Merge<'a> {
             let hit = |GroupHit { id, score, attributes }| Hit {
                 id,
                 score,
+                relevance: query.scale.map(|scale| relevance(scale, score)),
                 attributes: if self.options.include_attributes { attributes } else { BTreeMap::new() },
             };
             let hits = best.into_sorted().into_iter().map(hit).collect();

@@ -6,5 +6,6 @@ pub(crate) mod freshness;
 pub(crate) mod hedge;
 pub(crate) mod merge;
 mod preference;
+pub(crate) mod relevance;
 pub(crate) mod replica;
 pub(crate) mod retry_budget;

@@ -33,7 +33,7 @@ impl MetadataService for FakeNode {
         let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != state.metadata.cluster_id;
         let news = other || state.metadata.version > request.known_version;
         let metadata = news.then(|| state.metadata.clone());
-        Ok(Response::new(node::GetMetadataResponse { metadata, leaders: leaders.collect() }))
+        Ok(Response::new(node::GetMetadataResponse { metadata, leaders: leaders.collect(), calibration: None }))
     }
 
     async fn propose_metadata(

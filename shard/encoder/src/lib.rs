@@ -21,6 +21,7 @@ mod animation;
 mod background;
 mod batch;
 mod budget;
+mod calibration;
 mod colours;
 mod decode;
 mod device;
@@ -62,6 +63,7 @@ mod words;
 
 pub use batch::{Encoded, EncoderCounters};
 pub use budget::max_picture_memory;
+pub use calibration::{Calibration, ScoreScale};
 pub use decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use device::Device;
 pub use fair_queue::Flow;
@@ -139,7 +141,7 @@ impl Default for EncoderConfig {
 }
 
 /// Description of an encoder, for logs and for the vector space check.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct EncoderInfo {
     /// The model's name.
     pub model: String,
@@ -154,6 +156,8 @@ pub struct EncoderInfo {
     /// Identifier of the text tower in use: a digest of its graph, its tokenizer and its text settings. Empty if the
     /// model has none. Not part of the vector space.
     pub text_tower: String,
+    /// What the model's scores mean. Not part of the vector space.
+    pub calibration: Calibration,
 }
 
 /// A running encoder. Clones share it; its threads end when the last clone is dropped.
@@ -185,6 +189,7 @@ impl Encoder {
             runtime: runtime.path.display().to_string(),
             text_tower: if let TextEncoder::Tower(tower) = &texts { tower.name.clone() } else { String::new() },
             model: model.name.clone(),
+            calibration: Calibration::of(&model).map_err(|problem| unusable_model(&model.name, problem))?,
         };
         tracing::info!(
             model = info.model,

@@ -1,6 +1,7 @@
 //! How a node describes itself: to peers, coordinators and the cluster status.
 
 use omma_common::ids::METADATA_GROUP;
+use omma_encoder::{Calibration, ScoreScale};
 use omma_proto::internal::v1::{
     self as internal, CollectionCount, DiscoverResponse, GetNodeStatusResponse, LeaderHint, ReplicaState,
 };
@@ -30,6 +31,14 @@ impl Node {
             own.id,
             clusters.id
         ))
+    }
+
+    /// What the scores of this node's model mean; `None` if that is not the cluster's model.
+    pub(crate) fn calibration(&self) -> Option<internal::Calibration> {
+        let Calibration { pictures, texts } = self.encoder.info().calibration;
+        let message = |ScoreScale { unrelated, alike }| internal::ScoreScale { unrelated, alike };
+        let calibration = internal::Calibration { pictures: pictures.map(message), texts: texts.map(message) };
+        self.model_mismatch().is_none().then_some(calibration)
     }
 
     /// This node as the cluster map lists it.

@@ -39,6 +39,14 @@ pub(crate) fn min_score(field: &str, score: Option<f32>) -> Result<Option<f32>, 
     }
 }
 
+/// A minimum relevance: 0 to 1.
+pub(crate) fn min_relevance(field: &str, relevance: Option<f32>) -> Result<Option<f32>, ApiError> {
+    match relevance {
+        Some(r) if !(0.0..=1.0).contains(&r) => Err(ApiError::field(field, format!("is {r}; 0 to 1 are allowed"))),
+        _ => Ok(relevance),
+    }
+}
+
 /// How thoroughly to search: a factor from 0.1 to 100.
 pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {

@@ -50,7 +50,7 @@ fn answer(version: u64, cluster: &str) -> GetMetadataResponse {
         }],
         ..Default::default()
     };
-    GetMetadataResponse { metadata: Some(metadata), leaders: vec![] }
+    GetMetadataResponse { metadata: Some(metadata), ..Default::default() }
 }
 
 #[tokio::test]

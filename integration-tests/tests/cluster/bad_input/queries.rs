@@ -25,6 +25,8 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
         (with(Some(Target::ImageId("x".repeat(257)))), InvalidArgument, "query.image_id"),
         (Query { k: 1001, ..good.clone() }, InvalidArgument, "query.k"),
         (Query { k: u32::MAX, ..good.clone() }, InvalidArgument, "query.k"),
+        (Query { min_relevance: Some(-0.1), ..good.clone() }, InvalidArgument, "query.min_relevance"),
+        (Query { min_relevance: Some(f32::NAN), ..good.clone() }, InvalidArgument, "query.min_relevance"),
         (Query { min_score: Some(1.5), ..good.clone() }, InvalidArgument, "query.min_score"),
         (Query { min_score: Some(f32::NAN), ..good.clone() }, InvalidArgument, "query.min_score"),
     ];
