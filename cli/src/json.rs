@@ -91,7 +91,7 @@ fn timings(t: &SearchTimings) -> Value {
 }
 
 pub(crate) fn search_response(r: &SearchResponse) -> Value {
-    let hit = |h: &Hit| json!({ "id": h.id, "score": h.score, "attributes": attributes(&h.attributes) });
+    let hit = |h: &Hit| json!({ "id": h.id, "score": h.score, "relevance": h.relevance, "attributes": attributes(&h.attributes) });
     json!({
         "hits": r.hits.iter().map(hit).collect::<Vec<_>>(),
         "unknown_words": r.unknown_words,

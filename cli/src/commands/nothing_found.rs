@@ -26,16 +26,18 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
         return Ok(format!("The collection {collection} is empty: `omma index` adds pictures."));
     }
     let search = async |k: u32, filter: Option<Filter>| {
-        let query = Query { k, filter, min_score: None, group_by: None, ..query.clone() };
+        let query = Query { k, filter, min_score: None, min_relevance: None, group_by: None, ..query.clone() };
         omma.search(collection, query, options).await.map(|answer| answer.hits)
     };
-    if let Some(asked) = query.min_score
+    if (query.min_score.is_some() || query.min_relevance.is_some())
         && let Some(nearest) = search(1, query.filter.clone()).await?.first()
     {
-        let (score, id) = (nearest.score, &nearest.id);
-        return Ok(format!(
-            "No image is similar enough: the best, {id}, has a score of {score:.4}, less than {asked}."
-        ));
+        let (what, has, asked) = match nearest.relevance.zip(query.min_relevance) {
+            Some((relevance, asked)) if relevance < asked => ("relevance", relevance, asked),
+            _ => ("score", nearest.score, query.min_score.unwrap_or(-1.0)),
+        };
+        let id = &nearest.id;
+        return Ok(format!("No image is similar enough: the best, {id}, has a {what} of {has:.4}, less than {asked}."));
     }
     let Some(wanted) = &query.filter else { return Ok("There is no other image.".into()) };
     let why = wrong_name(omma, collection, compared(wanted)).await?;

@@ -29,12 +29,14 @@ pub(crate) struct SearchArgs {
     /// Number of hits.
     #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
-    /// Leave out hits with a lower score, -1 to 1.
+    /// Leave out hits with a lower score, -1 to 1. What is a good score depends on the model and on the kind of query.
     #[arg(long, value_name = "SCORE", allow_negative_numbers = true, value_parser = number(-1.0, 1.0))]
     min_score: Option<f32>,
-    /// Leave out images that are not really similar to the query, even if none remain. The same as --min-score 0.5, or
-    /// 0.2 for a query of words alone; both suit the built-in model.
-    #[arg(long, conflicts_with = "min_score")]
+    /// Leave out hits with a lower relevance, 0 to 1. Relevance means the same for all models and queries.
+    #[arg(long, value_name = "RELEVANCE", value_parser = number(0.0, 1.0))]
+    min_relevance: Option<f32>,
+    /// Leave out images that do not really match the query, even if none remain. The same as --min-relevance 0.5.
+    #[arg(long, conflicts_with = "min_relevance")]
     only_alike: bool,
     /// How thoroughly to search, as a factor from 0.1 to 100. A higher one finds more of the nearest images, and takes
     /// longer.
@@ -108,13 +110,11 @@ fn filters() -> String {
 }
 
 pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliError> {
-    let only_words = args.target.picture.is_empty() && args.target.id.is_empty() && args.target.embedding.is_empty();
-    // The least score of images that are alike: see docs/quality.md.
-    let alike = if only_words { 0.2 } else { 0.5 };
     let mut parts = read_parts(args.target).await?;
     fit(&mut parts, Limits::default()).await;
     let mut query = Query {
-        min_score: args.min_score.or(args.only_alike.then_some(alike)),
+        min_score: args.min_score,
+        min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
         accuracy: args.accuracy,
         filter: args.filter,
         group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
@@ -218,12 +218,17 @@ fn human(answer: &SearchResponse, found: String) -> String {
 }
 
 fn hits(answer: &SearchResponse) -> String {
-    let mut columns = vec![">rank", ">score", "id"];
+    let mut columns = vec![">rank", ">score"];
+    columns.extend(answer.hits.iter().any(|hit| hit.relevance.is_some()).then_some(">relevance"));
+    columns.push("id");
     columns.extend(answer.hits.iter().any(|hit| !hit.attributes.is_empty()).then_some("attributes"));
     let mut table = Table::new(&columns);
     for (i, hit) in answer.hits.iter().enumerate() {
         let attributes = json::attributes(&hit.attributes).to_string();
-        table.row([(i + 1).to_string(), format!("{:.4}", hit.score), hit.id.clone(), attributes]);
+        let mut cells = vec![(i + 1).to_string(), format!("{:.4}", hit.score)];
+        cells.extend(hit.relevance.map(|relevance| format!("{relevance:.2}")));
+        cells.extend([hit.id.clone(), attributes]);
+        table.row(cells);
     }
     table.render()
 }

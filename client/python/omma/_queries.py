@@ -50,6 +50,7 @@ class Query(TypedDict, total=False):
     k: int
     where: Where
     min_score: float
+    min_relevance: float
     group_by: str
     group_size: int
     accuracy: float
@@ -72,6 +73,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
     query = pb.Query(
         k=check_number("k", options.get("k", 10), 1000),
         min_score=options.get("min_score"),
+        min_relevance=options.get("min_relevance"),
         filter=to_filter(options.get("where")),
         group_by=pb.GroupBy(attribute=group_by, max_hits=check_number("group_size", options.get("group_size", 1), 1000))
         if group_by

@@ -54,6 +54,7 @@ _ADVICE = {
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
     "UPGRADE_PENDING": "finish the upgrade of all nodes first",
     "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for pictures",
+    "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
     "UNSUPPORTED_PICTURE": "convert it to JPEG or PNG",
     "PICTURE_TOO_LARGE": "send it smaller, or install Pillow, which scales it down",
@@ -180,6 +181,7 @@ class PreconditionError(OmmaError):
 
     - `NO_ENCODER`: the server has no model for this, for example none that supports text.
     - `VECTOR_SPACE_MISMATCH`: the collection has embeddings of another model, or your own.
+    - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `UPGRADE_PENDING`: some nodes run a version that cannot do this yet.
     """

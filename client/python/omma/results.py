@@ -64,12 +64,20 @@ class Hit:
 
     id: str
     score: float
-    """Cosine similarity to the query, from -1 to 1. For pictures, hits below 0.5 have little in common with the query."""
+    """Cosine similarity to the query, from -1 to 1. What is a good score depends on the model and the kind of query."""
     attributes: dict[str, Value]
+    relevance: float | None = None
+    """The score on a scale that is the same for all models and queries, from 0 to 1: images that match have 0.5 or more.
+    None if the model is not calibrated, and for your own embeddings."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute. Raises KeyError if the image does not have it."""
         return self.attributes[name]
+
+    @staticmethod
+    def _from_proto(hit: pb.Hit) -> Hit:
+        relevance = hit.relevance if hit.HasField("relevance") else None
+        return Hit(hit.id, hit.score, attributes_from_proto(hit.attributes), relevance)
 
 
 @dataclass(frozen=True)
@@ -126,8 +134,8 @@ class Gallery(list[_Record]):
         return self[:]
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns a DataFrame with the columns `id`, `score` (for hits), and one for each attribute. Attributes that are
-        named `id` or `score` are in the columns `attribute_id` and `attribute_score`. Requires pandas.
+        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance` (if they have one), and one for each
+        attribute. An attribute that is named like one of the first is in a column such as `attribute_id`. Requires pandas.
         """
         try:
             import pandas
@@ -135,6 +143,7 @@ class Gallery(list[_Record]):
             raise ImportError("to_pandas needs pandas: pip install 'omma[pandas]'") from error
 
         fields = ["id", "score"] if isinstance(self, Hits) else ["id"]
+        fields += ["relevance"] if any(_relevance(record) for record in self) else []
         names = {name: name for record in self for name in record.attributes}
         for name in fields:
             if name in names:
@@ -175,10 +184,15 @@ def unknown_words_message(words: Iterable[str]) -> str:
     return f"the model does not know these words, and ignored them: {', '.join(words)}"
 
 
+def _relevance(record: object) -> list[str]:
+    """The relevance of a hit for display; empty if it has none."""
+    return [f"relevance {record.relevance:.2f}"] if isinstance(record, Hit) and record.relevance is not None else []
+
+
 def _line(record: Hit | Image) -> str:
     score = f"{record.score:.3f}  " if isinstance(record, Hit) else ""
-    details = "".join(f"  {name}={value}" for name, value in record.attributes.items())
-    return f"{score}{record.id}{details}"
+    details = [f"{name}={value}" for name, value in record.attributes.items()]
+    return "  ".join([f"{score}{record.id}", *_relevance(record), *details])
 
 
 def _card(record: Hit | Image, thumbnail: bytes | None) -> str:
@@ -186,7 +200,7 @@ def _card(record: Hit | Image, thumbnail: bytes | None) -> str:
     style = "height:140px;max-width:260px;object-fit:contain"
     source = base64.b64encode(thumbnail or b"").decode()
     picture = f'<img alt="{title}" style="{style}" src="data:image/jpeg;base64,{source}">' if thumbnail else ""
-    details = [f"{record.score:.3f}"] if isinstance(record, Hit) else []
+    details = [f"{record.score:.3f}", *_relevance(record)] if isinstance(record, Hit) else []
     details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:4]]
     text = html.escape(" · ".join(details))
     return f'<figure style="margin:0;max-width:260px">{picture}<figcaption><b>{title}</b><br>{text}</figcaption></figure>'
@@ -215,7 +229,7 @@ class Hits(Gallery[Hit]):
 
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:
-        hits = Hits((Hit(h.id, h.score, attributes_from_proto(h.attributes)) for h in response.hits), thumbnails)
+        hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
         hits.unknown_words = tuple(response.unknown_words)
         hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9

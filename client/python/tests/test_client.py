@@ -39,6 +39,8 @@ def test_a_first_search(photos: omma.Collection) -> None:
         assert photos.search(draw(3), where="even = true and not numer < 2 and numer = 3") == []
     assert "3.jpg" not in {hit.id for hit in photos.search(like="3.jpg")}
     assert photos.search(draw(3), min_score=0.95)[0].id == "3.jpg"
+    assert photos.search(text="a zebra") and not photos.search(text="a zebra", min_relevance=0.5)
+    assert photos.search_many([{"text": "a zebra"}], min_relevance=0.5) == [[]]
 
 
 def test_pictures_in_every_form(photos: omma.Collection) -> None:
@@ -159,7 +161,9 @@ def test_collections_of_own_embeddings(db: omma.Client) -> None:
     vectors = db.collection("vectors", create=True, dimension=3, vector_space="mine", picture_url="https://example.com/{id}")
     assert db.collection("precise", create=True, dimension=3, quantization="i16").info().quantization == "i16"
     vectors.put("x", [1.0, 0.0, 0.0])
-    assert vectors.search([2.0, 0.0, 0.0])[0].score == 1
+    assert [(hit.score, hit.relevance) for hit in vectors.search([2.0, 0.0, 0.0])] == [(1, None)]
+    with pytest.raises(errors.PreconditionError, match=r"not calibrated"):
+        vectors.search([2.0, 0.0, 0.0], min_relevance=0.5)
     info = vectors.info()
     assert (info.dimension, info.vector_space, info.picture_url) == (3, "mine", "https://example.com/{id}")
     assert "vectors" in [listed.name for listed in db.collections()]
@@ -177,9 +181,9 @@ def test_results_show_themselves(photos: omma.Collection) -> None:
     hits = photos.search(draw(1))
     shown = hits._repr_html_()
     assert "data:image/jpeg;base64,/9j/" in shown and "&lt;a&gt;" in shown and "<a>" not in shown
-    assert repr(hits) == f"{hits[0].score:.3f}  <a>  colour=red" and repr(hits[:0]) == "no images"
+    assert repr(hits) == f"{hits[0].score:.3f}  <a>  relevance 0.99  colour=red" and repr(hits[:0]) == "no images"
     table = hits.to_pandas()
-    assert list(table.columns) == ["id", "score", "colour"]
+    assert list(table.columns) == ["id", "score", "relevance", "colour"]
     assert "data:image/jpeg" in photos.get_many(["<a>"])[:1]._repr_html_()
 
 

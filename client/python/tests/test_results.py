@@ -17,7 +17,7 @@ from tests.drawing import draw
 def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
     photos.put("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "colour": "red"})
     (row,) = photos.search(draw(1)).to_pandas().to_dict("records")
-    assert row.pop("score") > 0.99
+    assert row.pop("score") > 0.99 and row.pop("relevance") > 0.9
     assert row == {"id": "a", "attribute_id": 7, "attribute_score_": 3, "attribute_score": 4, "colour": "red"}
     (row,) = photos.page().to_pandas().to_dict("records")
     assert row == {"id": "a", "attribute_id": 7, "score": 3, "attribute_score": 4, "colour": "red"}

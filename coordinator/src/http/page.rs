@@ -24,7 +24,6 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "picture_input.js",
     "dialogs.js",
     "latest_search.js",
-    "likeness.js",
     "route.js",
     "rows.js",
     "arrow_keys.js",

@@ -145,6 +145,9 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     ensure!(after_words == "vase on a", "{after_words}");
     let said = browser.evaluate("document.querySelector('#sum').textContent").await?;
     ensure!(said == "Nothing fits well.", "no picture shows a vase: {said}");
+    let dimmed =
+        "[...document.querySelectorAll('.hit')].every((tile) => tile.matches('.dim') && tile.hit.relevance < 0.5)";
+    ensure!(browser.evaluate(dimmed).await? == true, "pictures that do not fit are dimmed");
     browser.evaluate("delete window.release; document.querySelector('[data-act=like]').click()").await?;
     browser.wait(held).await?;
     browser.write(" table").await?;

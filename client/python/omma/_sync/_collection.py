@@ -138,6 +138,7 @@ class Collection:
         k: int = 10,
         where: Where | None = None,
         min_score: float | None = None,
+        min_relevance: float | None = None,
         group_by: str | None = None,
         group_size: int = 1,
         accuracy: float | None = None,
@@ -158,21 +159,22 @@ class Collection:
 
         - `k`: 1 to 1000.
         - `where`: a filter. See `Collection`.
-        - `min_score`: the lowest score to return, from -1 to 1. For pictures, hits below 0.5 have little in common with the
-          query.
+        - `min_score`: the lowest score to return, from -1 to 1.
+        - `min_relevance`: the lowest relevance to return, from 0 to 1. With 0.5, only images that really match remain.
         - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per product.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
         - `partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
 
         Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does not
-        support text.
+        support text, or is not calibrated for `min_relevance`.
         """
         target = {"picture": picture, "like": like, "text": text, "embedding": embedding, "more": more, "less": less}
-        options = {"parts": parts, "k": k, "where": where, "min_score": min_score, "accuracy": accuracy}
+        options = {"parts": parts, "k": k, "where": where, "accuracy": accuracy}
+        least = {"min_score": min_score, "min_relevance": min_relevance}
         grouping = {"group_by": group_by, "group_size": group_size}
         # Reading and encoding a picture would hold up other tasks.
-        query = _queries.create_query(target | options | grouping)
+        query = _queries.create_query(target | options | least | grouping)
         request = pb.SearchRequest(
             collection=self.name, query=query, allow_partial=partial, include_attributes=True, **self._read_options()
         )
@@ -202,6 +204,7 @@ class Collection:
         k: int = 10,
         where: Where | None = None,
         min_score: float | None = None,
+        min_relevance: float | None = None,
         partial: bool = False,
     ) -> builtins.list[Hits]:
         """Answers many queries, such as `[{"like": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in the
@@ -209,7 +212,7 @@ class Collection:
 
         A query can have all options of `search`. Those that are passed here apply to queries without their own.
         """
-        defaults = {"k": k, "where": where, "min_score": min_score}
+        defaults = {"k": k, "where": where, "min_score": min_score, "min_relevance": min_relevance}
         all_queries = (_queries.create_query(query, defaults) for query in queries)
         options = {"allow_partial": partial, "include_attributes": True, **self._read_options()}
         request = pb.BatchSearchRequest(collection=self.name, **options)

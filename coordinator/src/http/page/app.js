@@ -5,10 +5,9 @@ import { ClusterView } from './cluster.js';
 import { startKeys } from './dialogs.js';
 import { misspelt } from './facets.js';
 import { latestSearch } from './latest_search.js';
-import { likeness } from './likeness.js';
 import { showEmpty, showInvitation, showQuery, showSum, tellError } from './panel.js';
 import { choosePicture, takePictures } from './picture_input.js';
-import { ALIKE, BUILT_IN, FITTING, answerTo, hasQuery, pictureOf } from './query.js';
+import { ALIKE, answerTo, hasQuery, pictureOf } from './query.js';
 import { addressOf, readAddress } from './route.js';
 import { knowSource } from './thumbnails.js';
 import { $, say, travel } from './ui.js';
@@ -33,7 +32,7 @@ const cluster = new ClusterView($('#cluster'), $('#state'));
 
 function stateFrom(wanted) {
   const state = { filter: '', under: '', query: null, text: '', marks: [], alike: false, ...wanted };
-  state.alike &&= Boolean(state.query && !state.text && !state.marks.length);
+  state.alike &&= hasQuery(state);
   return state;
 }
 
@@ -131,19 +130,12 @@ function render(state) {
 }
 
 function showHits(state, scroll = null) {
-  const { collection, filter, under, query, part, text, marks, alike, answer } = state;
+  const { collection, filter, under, query, answer } = state;
   const hits = query ? answer.hits.filter(({ id }) => id !== query.like) : answer.hits;
-  const scale = hasQuery(state) ? likeness(hits.map(({ score }) => score), alike) : {};
-  // Whole pictures with lower scores have little in common. For words and parts of pictures, scores are less reliable.
-  if (query && !part && !text && !marks.length) {
-    scale.sure = hits.filter(({ score }) => score >= ALIKE).length;
-    scale.end = scale.sure && Math.max(scale.sure, scale.end);
-  }
-  if (text && !query && !marks.length && info()?.vector_space?.dimension === BUILT_IN) {
-    scale.end = Math.min(scale.end, hits.filter(({ score }) => score >= FITTING).length);
-  }
-  if ($('#sum')) showSum(state, hits.length, scale, info()?.image_count);
-  wall.show(hits, { collection, under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, ...scale, scroll });
+  // Without a query or a calibration, it is not known which pictures match.
+  const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance }) => relevance >= ALIKE).length;
+  if ($('#sum')) showSum(state, hits.length, end, info()?.image_count);
+  wall.show(hits, { collection, under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, end, scroll });
 }
 
 const searchFramed = latestSearch(async () => {
@@ -186,7 +178,7 @@ const ask = (text) => current && (loading || text !== current.text) && newSearch
 
 async function openHit(id, { address = true } = {}) {
   const at = wall.hits.findIndex((hit) => hit.id === id);
-  const show = () => viewer.show(id, { collection: current.collection, state: current, score: wall.level && wall.hits[at]?.score, first: at < 1, last: at < 0 || !wall.hits[at + 1] });
+  const show = () => viewer.show(id, { collection: current.collection, state: current, hit: wall.hits[at], first: at < 1, last: at < 0 || !wall.hits[at + 1] });
   const opened = viewer.id !== null;
   if (address) history[opened ? 'replaceState' : 'pushState']({ ...historyOf(current), opened: opened ? history.state?.opened : true }, '', addressOf(current, id));
   await (opened ? show() : travel(wall.tile(id)?.querySelector('img'), show, () => viewer.picture));

@@ -27,7 +27,7 @@ const invite = (collection) => {
 
 /** Shows that the server has refused a search by words. */
 export function refuseWords(collection, text, error) {
-  const none = error.code === 'FAILED_PRECONDITION' && error.reason !== 'VECTOR_SPACE_MISMATCH';
+  const none = error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason);
   if (none) wordless.add(collection);
   fill($('#text'), none ? '' : text);
   invite(collection);

@@ -98,7 +98,7 @@ function thumb(collection, id) {
 
 /** Shows the query. `refine({ … })` repeats the search with these changes. */
 export function showQuery(panel, state, { changed, refine, clear }) {
-  const { collection, query, text, marks, alike } = state;
+  const { collection, query, text, marks, alike, answer } = state;
   panel.className = query ? 'query' : 'strip';
   const [picture, part] = query ? framed(panel, state, changed) : [];
   const chips = marks.map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(collection, mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
@@ -110,23 +110,22 @@ export function showQuery(panel, state, { changed, refine, clear }) {
     notice(),
     part,
     el('p', { className: 'acts' },
-      // Scores of searches by words are lower and less reliable.
-      query && !text && !marks.length && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
+      (alike || answer.hits[0]?.relevance != null) && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
       button('Start over', clear)),
   ].filter(Boolean));
 }
 
-/** Shows the summary above the hits. */
-export function showSum({ query, part, text, marks, filter, alike, answer }, shown, { end, sure }, total) {
+/** Shows the summary above the hits. `end`: how many of them match, if that is known. */
+export function showSum({ query, part, text, marks, filter, alike, answer }, shown, end, total) {
   const { coverage, timings, unknown_words: unknown } = answer;
-  const said = sure || end;
-  const fit = text || marks.length ? ['fits', 'fit'] : part ? ['comes near', 'come near'] : ['looks like it', 'look like it'];
+  const said = end ?? shown;
+  const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
   const found = said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
   const about = [];
   if (!shown && alike) about.push('Untick the box to see what comes nearest.');
-  else if (shown && !end) about.push('These come nearest.');
+  else if (shown && !said) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
-  else if (total) about.push(`${sure < end ? `and ${count(end - sure)} more ${end - sure === 1 ? 'comes' : 'come'} near, ` : ''}among ${count(total)}${timings?.total_ms ? `, in ${Math.max(1, Math.round(timings.total_ms))} ms` : ''}`);
+  else if (total) about.push(`among ${count(total)}${timings?.total_ms ? `, in ${Math.max(1, Math.round(timings.total_ms))} ms` : ''}`);
   const { groups_asked: asked, groups_answered: answered } = coverage ?? {};
   if (answered < asked) about.push(`. Only ${answered} of ${asked} groups answered, so some may be missing.`);
   $('#sum').textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;

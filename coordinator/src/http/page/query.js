@@ -7,11 +7,8 @@ import { thumbnail } from './thumbnails.js';
 const LARGE = 4e6;
 /** Weight of a mark; the query has weight 1. */
 const WEIGHTS = { more: 1, less: -0.5 };
-/** Similar pictures have higher scores than this, and unrelated ones lower scores. */
+/** Hits with at least this relevance match their query. The server sees to that, for every model. */
 export const ALIKE = 0.5;
-/** The same for words, with the built-in model. Other models have other scores; they are recognised by their dimension. */
-export const FITTING = 0.2;
-export const BUILT_IN = 1280;
 
 /** Whether a state has a query. */
 export const hasQuery = ({ query, text, marks }) => Boolean(query || text || marks.length);
@@ -60,5 +57,5 @@ export async function answerTo(state, signal) {
     text && { text },
     ...marks.map(({ id, way }) => ({ like: id, weight: WEIGHTS[way] })),
   ];
-  return search(collection, parts.filter(Boolean), { k: 1000, ...narrowed, ...(alike && { min_score: ALIKE }), signal });
+  return search(collection, parts.filter(Boolean), { k: 1000, ...narrowed, ...(alike && { min_relevance: ALIKE }), signal });
 }

@@ -32,7 +32,7 @@ export class Viewer {
     return $('.theirs img', this.dialog);
   }
 
-  async show(id, { collection, state, score, first, last }) {
+  async show(id, { collection, state, hit, first, last }) {
     this.id = id;
     const small = thumbnail(collection, id);
     await small.ready;
@@ -50,7 +50,7 @@ export class Viewer {
       pair.firstChild.style.flexGrow = mine.width / mine.height;
       theirs.style.flexGrow = 1.5 * (small.ratio ?? 1);
     }
-    const facts = el('dl', {}, score && fact('Likeness', score.toFixed(2)));
+    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)));
     const sign = (text, title, onclick, disabled) => el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(this.closeButton, pair, el('div', { className: 'about' },
       el('div', {}, el('div', { className: 'name' }, el('h2', { id: 'viewer-name' }, id), el('button', { className: 'plain', 'aria-label': 'Copy the id', onclick: () => copy(id) }, 'Copy')), facts),

@@ -50,9 +50,9 @@ export class Wall {
    * Shows hits: those before `end` normally, the others dimmed. If `scroll` is null, the page does not scroll. While there is a
    * `source.more()`, it loads more hits, up to `total` if that is known.
    */
-  show(hits, { collection, under, source, total = 0, end = hits.length, level = null, scroll = null }) {
+  show(hits, { collection, under, source, total = 0, end = hits.length, scroll = null }) {
     if (collection !== this.collection) this.tiles.clear();
-    Object.assign(this, { hits, collection, under, source, total, end, level, current: 0 });
+    Object.assign(this, { hits, collection, under, source, total, end, current: 0 });
     this.list.classList.toggle('captioned', Boolean(under));
     this.#lay(scroll);
     // For measurements of the page's speed.
@@ -205,10 +205,10 @@ export class Wall {
       entry.ready.then(() => entry.missing && this.#describe(tile, show, hit));
     }
     tile.hit = hit;
-    const level = this.level?.(hit.score);
+    const rating = hit.relevance ?? hit.score;
     if (tile.under !== this.under) this.#caption(tile, this.under);
-    $('small', tile).replaceChildren(...(this.level ? [el('span', {}, 'Likeness '), hit.score.toFixed(2)] : []));
-    $('.bar', tile).style.width = this.level ? `${Math.round(level * 100)}%` : '0';
+    $('small', tile).replaceChildren(...(rating == null ? [] : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), rating.toFixed(2)]));
+    $('.bar', tile).style.width = `${Math.round(Math.max(0, rating ?? 0) * 100)}%`;
     tile.classList.toggle('dim', index >= this.end);
     $('.show', tile).tabIndex = index === this.current ? 0 : -1;
     return tile;
