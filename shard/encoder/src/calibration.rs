@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::error::{Problem, unreadable};
-use super::model::Model;
+use super::model::{Model, OnnxGraph};
 
 /// In a model's folder, this file replaces what is known of the architecture.
 const FILE: &str = "calibration.json";
@@ -95,8 +95,9 @@ fn model_type(folder: &Path) -> Option<String> {
     Some(config.get("model_type")?.as_str()?.to_owned())
 }
 
-fn logit_terms(_model: &Model) -> Option<(f32, f32)> {
-    None
+fn logit_terms(model: &Model) -> Option<(f32, f32)> {
+    let OnnxGraph::Built(transformer, _) = &model.graph else { return None };
+    transformer.scalar("logit_scale").zip(transformer.scalar("logit_bias"))
 }
 
 #[cfg(test)]

@@ -59,6 +59,11 @@ impl Transformer {
         self.architecture() != Architecture::Dinov2
     }
 
+    /// The first number of a tensor, if the model has that.
+    pub(crate) fn scalar(&self, name: &str) -> Option<f32> {
+        self.tensors.read(name).ok()?.numbers.first().copied()
+    }
+
     /// A digest of a tower's settings and weights, which is the same for every [`Precision`]. That of the text tower leaves
     /// out the table of tokens, which is never read as a whole. Blocks.
     pub(crate) fn digest(&self, tower: Tower) -> Result<blake3::Hash, Problem> {
