@@ -43,7 +43,7 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
 /// How much an image that just matches the whole query resembles `term`: from 0 for unrelated to 1 for alike.
 ///
 /// What is avoided often resembles what is wanted, as a boot resembles a shoe. Then good hits resemble it, too. Allowing
-/// for half of that keeps most of them, and lets few others in (docs/quality.md).
+/// for none of that rejects most of them, and allowing for all of it accepts unrelated images; half is the compromise.
 fn expected_level(term: &Term, all: &[Term], model: Calibration) -> f32 {
     if term.weight > 0.0 {
         return 1.0;

@@ -17,6 +17,8 @@ const BUILT_IN: Calibration = Calibration {
     pictures: Some(ScoreScale { unrelated: 0.19, alike: 0.5 }),
     texts: Some(ScoreScale { unrelated: 0.0, alike: 0.2 }),
 };
+/// The built-in model with fewer dimensions, whose scores of pictures are lower.
+const COMPACT: Calibration = Calibration { pictures: Some(ScoreScale { unrelated: 0.02, alike: 0.4 }), ..BUILT_IN };
 const DINOV2_PICTURES: ScoreScale = ScoreScale { unrelated: 0.02, alike: 0.35 };
 const SIGLIP_PICTURES: ScoreScale = ScoreScale { unrelated: 0.48, alike: 0.68 };
 /// In logits. Those of matching pictures are below 0, too: SigLIP has learned that one picture in thousands belongs to a
@@ -55,7 +57,9 @@ impl Calibration {
     /// # Errors
     /// If the model's folder has a calibration file that cannot be used.
     pub(super) fn of(model: &Model) -> Result<Self, Problem> {
-        let Some(folder) = &model.directory else { return Ok(BUILT_IN) };
+        let Some(folder) = &model.directory else {
+            return Ok(if model.projection.is_some() { COMPACT } else { BUILT_IN });
+        };
         let path = folder.join(FILE);
         match std::fs::read(&path) {
             Ok(json) => Self::parse(&json).map_err(|problem| format!("its {FILE} is not valid: {problem}").into()),
@@ -119,6 +123,7 @@ mod tests {
     #[test]
     fn a_folder_is_calibrated_by_its_file_or_else_its_architecture() {
         let folder = tempfile::tempdir().unwrap();
+        assert_eq!(Calibration::of(&Model::read(&ModelSource::BuiltInCompact).unwrap()).unwrap(), COMPACT);
         let built_in = Model::read(&ModelSource::BuiltIn).unwrap();
         let copy = Model { directory: Some(folder.path().to_owned()), ..built_in };
         assert_eq!(Calibration::of(&copy).unwrap(), BUILT_IN);
