@@ -30,6 +30,7 @@ mod peer_bytes;
 mod picture_puts;
 mod placement;
 mod raft_log;
+mod real_models;
 mod relevance;
 mod renewal;
 mod repeated_writes;

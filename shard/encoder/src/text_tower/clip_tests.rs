@@ -59,7 +59,7 @@ fn tokenizer() -> TextTokenizer {
     let config = json!({"model_type": "clip", "text_config": {"max_position_embeddings": 77}});
     std::fs::write(folder.path().join("config.json"), config.to_string()).unwrap();
     let settings = TextSettings::read(&[folder.path().to_owned()]).unwrap();
-    TextTokenizer::open(json.to_string().as_bytes(), settings, None).unwrap()
+    TextTokenizer::new(json.to_string().parse().unwrap(), settings, None).unwrap()
 }
 
 #[test]

@@ -1,0 +1,64 @@
+//! Fetches real models from the hub, and compares a server's embeddings with those of `transformers`, which `make.py` has
+//! stored. The tests only run on request, because they download.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_client::{Omma, ReadOptions, SearchOptions, query};
+use omma_integration_tests::client::picture_image;
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::folders::{binary, repository};
+use omma_integration_tests::note;
+
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A server with the model and the photos, whose embeddings are checked; `None` if the model cannot be fetched.
+async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
+    let fetch = tokio::process::Command::new(binary("omma")?).args(["model", "get", model]).output().await?;
+    if !fetch.status.success() {
+        let said = String::from_utf8_lossy(&fetch.stderr);
+        ensure!(!said.contains("panicked"), "{said}");
+        note!("SKIPPED: the hub cannot be reached, or does not serve {model}: {said}");
+        return Ok(None);
+    }
+    let options = ClusterOptions::single(&format!("real_{model}_{precision}"));
+    let cluster = Cluster::start(options.shard_flags(&["--model", model, "--model-precision", precision])).await?;
+    let (client, omma) = (cluster.client()?, Omma::connect(cluster.address()?).await?);
+    client.create("photos", None).await?;
+    let folder = repository().join("integration-tests/tests/cluster/real_models");
+    let expected: BTreeMap<String, BTreeMap<String, Vec<f32>>> = serde_json::from_str(include_str!("expected.json"))?;
+    for (photo, theirs) in &expected[model] {
+        client.store("photos", vec![picture_image(photo, std::fs::read(folder.join(photo))?.into())], PATIENCE).await?;
+        let stored =
+            omma.get_image("photos", photo, &ReadOptions { include_embedding: true, ..Default::default() }).await?;
+        let cosine: f32 = stored.embedding.context("no embedding")?.values.iter().zip(theirs).map(|(a, b)| a * b).sum();
+        note!("{model} in {precision}, {photo}: cosine {cosine:.4} to transformers");
+        ensure!(cosine >= least_cosine, "{model} in {precision}, {photo}: {cosine}");
+    }
+    Ok(Some((cluster, omma)))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "downloads 88 MB; .ci/run runs it"]
+async fn dinov2_agrees_with_transformers() -> Result<()> {
+    serve("dinov2-small", "float", 0.999).await?;
+    serve("dinov2-small", "int8", 0.995).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "downloads 1.5 GB"]
+async fn siglip2_agrees_with_transformers_and_understands_sentences() -> Result<()> {
+    serve("siglip2", "float", 0.999).await?;
+    let Some((_cluster, omma)) = serve("siglip2", "int8", 0.995).await? else { return Ok(()) };
+    for (text, photo) in [
+        ("a striped animal with green eyes looks at the camera", "cat.jpg"),
+        ("eine Tasse Kaffee mit einem Löffel", "cup.jpg"),
+        ("un cohete espera su lanzamiento", "rocket.jpg"),
+        ("一只猫", "cat.jpg"),
+    ] {
+        let found = omma.search("photos", query::text(text, 1), &SearchOptions::default()).await?;
+        ensure!(found.hits.first().is_some_and(|hit| hit.id == photo), "{text}: {:?}", found.hits);
+    }
+    Ok(())
+}
