@@ -184,8 +184,9 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
         "{found}"
     );
     ensure!(found["hits"][0]["relevance"].as_f64().is_some_and(|relevance| relevance < 0.5), "{found}");
-    let none = rest.json(200, Method::GET, &format!("{collection}/search?text=cat&min_relevance=0.5"), Value::Null);
-    ensure!(none.await?["hits"] == json!([]), "no drawing shows a cat");
+    let none =
+        rest.json(200, Method::GET, &format!("{collection}/search?text=cat&min_relevance=0.5"), Value::Null).await?;
+    ensure!(none["hits"] == json!([]), "no drawing shows a cat");
     let parts = json!([{ "like": "<script>" }, { "text": "cat", "weight": -0.5 }]);
     let query = json!({ "parts": parts, "group_by": "colour" });
     let found = rest.json(200, Method::POST, &format!("{collection}/search"), query).await?;
