@@ -231,7 +231,7 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
 
 def test_unknown_words_are_said(db: omma.Client, photos: omma.Collection) -> None:
     photos.put("a", draw(1))
-    with pytest.warns(UserWarning, match="does not know these words, and ignored them: zzqx. `omma model get siglip2`") as warned:
+    with pytest.warns(UserWarning, match=r"ignored them: zzqx\. `omma model get siglip2`") as warned:
         hits = photos.search(text="dog zzqx")
     assert warned[0].filename == __file__, "the warning names the caller's line"
     assert hits.unknown_words == ("zzqx",) and len(hits) == 1

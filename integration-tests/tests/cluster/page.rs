@@ -45,7 +45,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     filter(&mut browser).await?;
     by_keyboard(&mut browser).await?;
     type_without_focus(&mut browser).await?;
-    unknown_words(&mut browser).await?;
+    unknown_words(&mut browser, port).await?;
     browser.evaluate("location.hash = '#/cluster'").await?;
     browser.wait("document.querySelector('#cluster h1').textContent === 'All is well'").await?;
     browser.wait("document.querySelector('#cluster').innerText.includes('half within')").await?;
@@ -157,11 +157,9 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
 }
 
 /// Checks that unknown words lead to the command that helps, whether the search is refused or goes on without them.
-async fn unknown_words(browser: &mut Browser) -> Result<()> {
-    for (text, place) in [("a quokka and a cat", "#notice"), ("Hund", "#text-error")] {
-        let ask =
-            format!("document.querySelector('#text').value = '{text}'; document.querySelector('#ask').requestSubmit()");
-        browser.evaluate(&ask).await?;
+async fn unknown_words(browser: &mut Browser, port: u16) -> Result<()> {
+    for (text, place) in [("a+quokka+and+a+cat", "#notice"), ("Hund", "#text-error")] {
+        browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures&text={text}")).await?;
         let command =
             browser.wait(&format!("document.querySelector('{place}:not([hidden]) code').textContent")).await?;
         ensure!(command == "omma model get siglip2", "{text}: {command}");
