@@ -6,7 +6,8 @@
     integration-tests/python/publishers.py MODEL_FOLDER ../shared/data target/debug/examples/model_cost
 
 It takes pictures and descriptions of `captions.csv`, and photos. It fails below a cosine of 0.999 for any of them in floats,
-or below a mean of 0.995 in 8 bits.
+or below a mean of 0.995 in 8 bits. Both sides get pictures with a colour profile as the same sRGB pixels: libraries round that
+conversion differently.
 """
 
 import argparse
@@ -16,6 +17,7 @@ import json
 import pathlib
 import subprocess
 import sys
+import tempfile
 
 import numpy as np
 import torch
@@ -58,6 +60,11 @@ def main():
     rows = list(csv.DictReader((args.data / "captions.csv").open()))[: args.count]
     photos = sorted((args.data / "photos").rglob("*.jpg"))
     pictures = [args.data / row["path"] for row in rows[::2]] + photos[:: 2 * len(photos) // args.count + 1]
+    converted = tempfile.TemporaryDirectory()
+    for i, path in enumerate(pictures):
+        if "icc_profile" in Image.open(path).info:
+            pictures[i] = pathlib.Path(converted.name, f"{i}.png")
+            as_shown(path).save(pictures[i], icc_profile=None)
     texts = [text for row in rows[::2] for text in (row["text"], row["class"].replace("-", " "))]
     queries = {"pictures": list(map(str, pictures)), "texts": texts if (args.model / "tokenizer.json").exists() else []}
     expected, is_good = reference(args.model, queries), True
