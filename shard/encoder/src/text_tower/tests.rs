@@ -10,7 +10,7 @@ use super::*;
 use crate::layout::TextFiles;
 use crate::tests::{config, deadline};
 use crate::text_encoder::TextEncoder;
-use crate::{Encoder, EncoderConfig, ModelSource};
+use crate::{Device, Encoder, EncoderConfig, ModelSource};
 
 fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/text")
