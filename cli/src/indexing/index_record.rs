@@ -153,12 +153,15 @@ impl IndexRecord {
         let now = nanos(SystemTime::now());
         self.indexed.extend(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
         self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
+        let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
+        self.films.extend(decoded);
         // The next run tries them again, whatever their stamps say.
         for failure in &tally.failures {
             self.indexed.entry(failure.id.clone()).and_modify(|file| file.is_recent = true);
+            if let Some((film, _)) = frame_of(&failure.id) {
+                self.films.remove(film);
+            }
         }
-        let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
-        self.films.extend(decoded);
     }
 
     /// Takes over the files of the record that this folder had under another path, and deletes that record. Blocks.
@@ -176,10 +179,10 @@ impl IndexRecord {
         self.journal.retain_replaced(is_needed);
     }
 
-    /// Notes that both a file and its image are gone. If the file may return, it must still count as expired then.
-    pub(super) fn lose(&mut self, id: &String, may_return: bool) {
+    /// Notes that both a file and its image are gone. If the file returns, it must still count as expired.
+    pub(super) fn lose(&mut self, id: &String) {
         match self.indexed.get_mut(id) {
-            Some(file) if may_return && !self.expiry_attribute.is_empty() => file.is_expired = true,
+            Some(file) if !self.expiry_attribute.is_empty() => file.is_expired = true,
             _ => self.forget([id]),
         }
     }

@@ -46,6 +46,8 @@ pub(crate) struct MissingImages {
     pub(crate) kept: BTreeMap<Doubt, Vec<String>>,
     /// Number of the files of `ids` whose picture is not in the folder under another name either.
     lost: usize,
+    /// Ids of files that are gone, and whose images have expired. Only `--prune` forgets them: they may return.
+    expired: Vec<String>,
 }
 
 impl MissingImages {
@@ -54,7 +56,7 @@ impl MissingImages {
     }
 }
 
-/// Finds this folder's images whose files are gone. Forgets images that were deleted or replaced by others since.
+/// Finds this folder's images whose files are gone. Notes those that were deleted or replaced by others since.
 pub(crate) async fn find(
     omma: &Omma,
     collection: &str,
@@ -64,7 +66,8 @@ pub(crate) async fn find(
     let mut missing: Vec<String> = record.indexed.keys().filter(|id| content.is_missing(id)).cloned().collect();
     missing.sort_unstable();
     let mut own = HashSet::new();
-    for ids in missing.chunks(LOOKUP_IMAGES) {
+    let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
+    for ids in unexpired.chunks(LOOKUP_IMAGES) {
         let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
         let stored = stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest));
         own.extend(stored.map(|image| image.id));
@@ -82,7 +85,10 @@ pub(crate) async fn find(
             None
         };
         match doubt {
-            _ if !own.contains(&id) => record.lose(&id, doubt.is_some() || content.is_empty()),
+            _ if !own.contains(&id) => {
+                record.lose(&id);
+                images.expired.extend((doubt.is_none() && record.has_expired(&id)).then_some(id));
+            }
             Some(doubt) => images.kept.entry(doubt).or_default().push(id),
             None if record.other_folder_has(&id, digest.as_bytes()).await => {
                 images.kept.entry(Doubt::OtherFolder).or_default().push(id);
@@ -110,7 +116,8 @@ pub(crate) async fn delete(
         return Err(CliError::Failed(refusal));
     }
     // The last folder that loses such a file deletes its image.
-    record.forget(images.kept.get(&Doubt::OtherFolder).into_iter().flatten().filter(|_| !content.is_empty()));
+    let shared = images.kept.get(&Doubt::OtherFolder).into_iter().flatten();
+    record.forget(shared.chain(&images.expired).filter(|_| !content.is_empty()));
     let ids = match prune {
         Prune::Few | Prune::Most => images.ids.clone(),
         Prune::All => {

@@ -88,7 +88,7 @@ async fn a_film_touches_only_its_own_frames() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_expired_image_stays_away_after_its_disk_was_unplugged() {
+async fn an_expired_image_stays_away_after_runs_that_did_not_see_its_file() {
     let place = Place::new().await;
     place.folder("album/usb");
     for name in ["a.jpg", "usb/b.jpg"] {
@@ -97,10 +97,18 @@ async fn an_expired_image_stays_away_after_its_disk_was_unplugged() {
     place.run(&["index", "album"]).await;
     place.server.state.lock().store.set_expiry("photos", "until");
     place.server.state.lock().store.delete("photos", &["usb/b.jpg".to_owned()]).unwrap();
-    place.rename("album/usb", "away");
-    place.folder("album/usb");
-    place.run(&["index", "album", "--prune"]).await;
-    place.rename("away", "album/usb");
-    let (report, _) = place.run(&["index", "album"]).await;
-    assert_eq!(some(&report, &["created", "expired"]), json!([0, 1]), "{report}");
+    let created = async || place.run(&["index", "album"]).await.0["created"].clone();
+    place.run(&["index", "album", "--exclude", "usb"]).await;
+    assert_eq!(created().await, 0, "after --exclude");
+    // The last run takes the file for deleted, and forgets it.
+    for (has_mount_point, flags, comes_back) in [(true, &["--prune"][..], 0), (false, &[], 0), (false, &["--prune"], 1)]
+    {
+        place.rename("album/usb", "away");
+        if has_mount_point {
+            place.folder("album/usb");
+        }
+        place.run(&[&["index", "album"], flags].concat()).await;
+        place.rename("away", "album/usb");
+        assert_eq!(created().await, comes_back, "{has_mount_point} {flags:?}");
+    }
 }
