@@ -3,7 +3,8 @@
 //! It lists the folder again and again. Notifications of the operating system would be quicker, but do not tell what
 //! other machines change on a network drive, are limited to a number of folders, and get lost when many files come at
 //! once. A file is read when two lists in a row show the same size and time: until then it may still be written. It
-//! counts as deleted when two lists in a row lack it.
+//! counts as deleted when two lists in a row lack it. Both wait while its picture may be in a new file that still
+//! changes.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
@@ -15,6 +16,7 @@ use super::index_job::Job;
 use super::index_report::show;
 use crate::exit::{CliError, blocking, is_unavailable};
 use crate::indexing::left_out::LeftOutReason;
+use crate::indexing::moves::Moves;
 use crate::indexing::{Inputs, Listing, PictureFile, RecordTrust, Stamp, Tally, nanos};
 use crate::output::{Output, note};
 use crate::text::{count, duration, thousands};
@@ -33,8 +35,9 @@ pub(super) struct FolderHistory {
     done: HashMap<String, Stamp>,
     /// Ids of files that failed because they could not be opened, or changed while they were read.
     unavailable: HashSet<String>,
-    /// Ids of files that the last list was the first to lack.
+    /// Ids of files that the last list lacks, and that do not count as deleted yet.
     just_gone: Vec<String>,
+    moves: Moves,
     /// Folders that the last list had as empty or unreadable. Their images may go when that changes.
     doubtful: Vec<String>,
     /// Files may be gone whose images were not looked for yet.
@@ -61,18 +64,21 @@ impl FolderHistory {
     fn compare(&mut self, listing: &mut Listing) -> Inputs {
         let mut inputs = listing.inputs();
         let listed = stamps(&inputs);
+        let moving = self.moves.follow(&self.done, &self.listed, &listed);
         let is_ready = |file: &PictureFile| {
-            self.listed.get(&file.id) == Some(&file.stamp) && self.done.get(&file.id) != Some(&file.stamp)
+            let is_still = self.listed.get(&file.id) == Some(&file.stamp);
+            is_still && self.done.get(&file.id) != Some(&file.stamp) && !moving.contains(&file.id)
         };
         inputs.files.retain(is_ready);
         inputs.films.retain(is_ready);
-        for id in self.just_gone.iter().filter(|id| !listed.contains_key(*id)) {
-            self.done.remove(id);
-            self.unavailable.remove(id);
+        self.just_gone.retain(|id| !listed.contains_key(id));
+        for id in self.just_gone.extract_if(.., |id| !moving.contains(id)) {
+            self.done.remove(&id);
+            self.unavailable.remove(&id);
             self.has_missing = true;
         }
         self.has_missing |= self.doubtful != doubtful(listing);
-        self.just_gone = self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned().collect();
+        self.just_gone.extend(self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned());
         listing.just_gone.clone_from(&self.just_gone);
         (self.listed, self.doubtful) = (listed, doubtful(listing));
         inputs
@@ -252,5 +258,33 @@ mod tests {
         assert_eq!(ready(&mut seen, &[("b", 2)]), nothing);
         assert_eq!(ready(&mut seen, &[("b", 2)]), (vec![], true));
         assert_eq!(ready(&mut seen, &[("b", 2)]), nothing);
+    }
+
+    /// Begins with the files `a` and `b`, of sizes 1 and 2. Returns what is ready after each of `lists`, whose files
+    /// have ids, sizes and times; "-" stands for deletions.
+    fn rounds(lists: impl Iterator<Item = Vec<(String, u64, u64)>>) -> Vec<String> {
+        let (mut seen, mut first) = (FolderHistory::default(), listing(&[("a", 1), ("b", 2)]));
+        let mut inputs = first.inputs();
+        seen.begin(&mut first, &mut inputs);
+        let file = |(id, bytes, modified)| PictureFile { id, stamp: Stamp { bytes, modified }, ..Default::default() };
+        let round = |files: Vec<_>| {
+            let inputs = seen.compare(&mut Listing { files: files.into_iter().map(file).collect(), ..listing(&[]) });
+            let deletions = seen.has_missing.then_some("-");
+            seen.finish(stamps(&inputs), &Tally::default());
+            inputs.files.iter().map(|file| file.id.as_str()).chain(deletions).collect()
+        };
+        lists.map(round).collect()
+    }
+
+    #[test]
+    fn old_names_wait_for_renamed_files_that_still_change() {
+        let lists = [8, 9, 10, 10].map(|time| vec![("a".into(), 3, 8), ("x".into(), 1, time), ("y".into(), 2, time)]);
+        assert_eq!(rounds(lists.into_iter()), ["", "", "", "axy-"]);
+    }
+
+    #[test]
+    fn a_camera_whose_files_have_one_size_holds_nothing_back_for_long() {
+        let list = |round: u64| (0..=round).map(|n| (n.to_string(), 2, 8)).chain([("a".into(), 1, 7)]).collect();
+        assert_eq!(rounds((0..4).map(list)), ["", "0", "1-", "2"]);
     }
 }

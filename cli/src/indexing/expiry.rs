@@ -13,13 +13,13 @@ use super::feed::Feed;
 use super::ids::file_of;
 
 impl Feed<'_> {
-    /// Whether a picture is not in the collection because it has expired. `former`: the id that it had before, if it
-    /// was renamed. `stored`: images as they were looked up.
+    /// Whether a picture is not in the collection because it has expired. `former`: the ids that it may have had
+    /// before it was renamed. `stored`: images as they were looked up.
     pub(super) async fn has_expired(
         &self,
         id: &str,
         digest: &blake3::Hash,
-        former: Option<&str>,
+        former: &[String],
         stored: &HashMap<String, Image>,
     ) -> bool {
         let record = self.settings.record;
@@ -31,7 +31,8 @@ impl Feed<'_> {
             return SystemTime::try_from(*time).is_ok_and(|time| time <= SystemTime::now());
         }
         let is_gone = |id: &str| !stored.contains_key(id) && record.has_digest(id, digest.as_bytes());
+        let was_gone = !former.is_empty() && former.iter().all(|id| is_gone(id));
         !self.settings.include_expired
-            && (is_gone(id) || former.is_some_and(is_gone) || record.other_folder_has(id, digest.as_bytes()).await)
+            && (is_gone(id) || was_gone || record.other_folder_has(id, digest.as_bytes()).await)
     }
 }

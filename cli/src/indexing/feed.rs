@@ -17,7 +17,6 @@ use super::attributes::Attributes;
 use super::ids::file_of;
 use super::indexed_file::IndexedFile;
 use super::left_out::LeftOutReason;
-use super::near_duplicate::is_near_duplicate;
 use super::picture::{Limits, PictureError};
 use super::picture_file::{PictureFile, nanos};
 use super::plan::{by_id, decide};
@@ -66,8 +65,8 @@ impl HashedFile {
 /// A batch of files whose ids are being looked up.
 struct PendingLookup {
     batch: Vec<HashedFile>,
-    /// Ids that renamed pictures had before, by their present ids.
-    former: HashMap<String, String>,
+    /// For each file, the ids that its picture may have had before it was renamed.
+    former: Vec<Vec<String>>,
     stored: JoinHandle<Result<Vec<Image>, ClientError>>,
 }
 
@@ -122,13 +121,12 @@ impl Feed<'_> {
             let is_new = !self.settings.record.has_digest(&file.id, digest.as_bytes());
             self.settings.former.see(&file.id, digest, is_new);
         }
-        let find = |id: &str, digest| Some((id.to_owned(), self.settings.former.find(digest, id)?));
-        let former: HashMap<_, _> = batch.iter().filter_map(|hashed| find(&hashed.file.id, &hashed.digest)).collect();
-        let old_ids: Vec<String> = former.values().cloned().collect::<BTreeSet<_>>().into_iter().collect();
+        let former: Vec<_> = batch.iter().map(|new| self.settings.former.find(&new.digest, &new.file)).collect();
+        let old_ids: Vec<String> = former.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
         let asking = async move {
             let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
-            if !old_ids.is_empty() {
-                stored.extend(omma.batch_get_images(&collection, old_ids, &ReadOptions::default()).await?);
+            for ids in old_ids.chunks(LOOKUP_IMAGES) {
+                stored.extend(omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default()).await?);
             }
             Ok(stored)
         };
@@ -146,55 +144,28 @@ impl Feed<'_> {
         self.settings.replace_attributes && self.settings.given.contains_key(file_of(id))
     }
 
-    /// Whether the picture that had the id of a changed file is in another file now, so that this is not a new version
-    /// of it.
-    async fn has_moved(&self, hashed: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
-        let (id, former) = (&hashed.file.id, self.settings.former);
-        let Some(before) = stored.get(id).map(|image| &image.content_digest) else { return Ok(false) };
-        match &hashed.bytes {
-            Some(bytes)
-                if before != hashed.digest.as_bytes() && !former.has_moved(id) && former.has_copy(id, before) =>
-            {
-                Ok(!is_near_duplicate(self.omma, self.collection, id, bytes.clone()).await?)
-            }
-            _ => Ok(former.has_moved(id)),
-        }
+    /// The attributes with which a file is sent; `None` if that is not necessary. `inherited`: see
+    /// [`Feed::inherited`].
+    fn decide(&self, hashed: &HashedFile, inherited: Option<Attributes>, image: Option<&Image>) -> Option<Attributes> {
+        let id = &hashed.file.id;
+        let replace = self.replaces(id) || inherited.is_some();
+        let has_any = replace || !hashed.own.is_empty() || self.settings.given.contains_key(file_of(id));
+        let attributes = has_any.then(|| self.with_given(hashed, inherited.unwrap_or_default()));
+        decide(hashed.digest.as_bytes(), image, attributes.as_ref(), replace)
     }
 
-    /// The attributes with which a file is sent; `None` if that is not necessary. `former`: the id that its picture had
-    /// before, if it was renamed. The image that has its id now is another picture's then, and so are that image's
-    /// attributes. `has_moved`: see above.
-    fn decide(
-        &self,
-        hashed: &HashedFile,
-        former: Option<&str>,
-        has_moved: bool,
-        stored: &HashMap<String, Image>,
-    ) -> Option<Attributes> {
-        let (id, digest) = (&hashed.file.id, &hashed.digest);
-        let given = self.settings.given.get(file_of(id));
-        let image = stored.get(id);
-        let is_other = image.is_none_or(|image| image.content_digest != digest.as_bytes()) && !self.replaces(id);
-        let old = former.and_then(|id| stored.get(id)).filter(|old| old.content_digest == digest.as_bytes());
-        let replaced = || self.settings.record.journal.attributes(digest, former);
-        let former = old.map(|old| old.attributes.clone()).or_else(replaced).filter(|_| is_other);
-        // The image's own picture may have gone elsewhere, and taken the attributes along.
-        let is_new = former.is_some() || (is_other && has_moved);
-        let replace = self.replaces(id) || is_new;
-        let attributes = (given.is_some() || is_new || !hashed.own.is_empty()).then(|| {
-            let mut attributes = former.unwrap_or_default();
-            attributes.extend(hashed.own.clone());
-            attributes.extend(given.cloned().unwrap_or_default());
-            attributes
-        });
-        decide(digest.as_bytes(), image, attributes.as_ref(), replace)
+    /// Adds a picture's own attributes, and those that the user gives it.
+    pub(super) fn with_given(&self, hashed: &HashedFile, mut attributes: Attributes) -> Attributes {
+        attributes.extend(hashed.own.clone());
+        attributes.extend(self.settings.given.get(file_of(&hashed.file.id)).cloned().unwrap_or_default());
+        attributes
     }
 
     /// The attributes with which a file is sent. `None` if it is not sent, and the tally records why.
     async fn plan(
         &self,
         hashed: &HashedFile,
-        former: Option<&str>,
+        former: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, ClientError> {
         let (id, image) = (&hashed.file.id, stored.get(&hashed.file.id));
@@ -211,7 +182,13 @@ impl Feed<'_> {
             self.tally.lock().conflicts.push(id.clone());
             return Ok(None);
         }
-        let attributes = self.decide(hashed, former, self.has_moved(hashed, stored).await?, stored);
+        let attributes = match self.inherited(hashed, former, stored).await? {
+            Ok(inherited) => self.decide(hashed, inherited, image),
+            Err(doubt) => {
+                self.tally.lock().failures.push(Failure { id: id.clone(), reason: doubt.to_string() });
+                return Ok(None);
+            }
+        };
         let mut tally = self.tally.lock();
         if attributes.is_some() {
             tally.same_picture.extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
@@ -232,9 +209,9 @@ impl Feed<'_> {
         let Ok(stored) = stored.await else { return Ok(false) };
         let (stored, record) = (by_id(stored?), self.settings.record);
         let (mut wanted, mut noted, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
-        for hashed in batch {
+        for (hashed, former) in batch.into_iter().zip(former) {
             let id = &hashed.file.id;
-            let Some(attributes) = self.plan(&hashed, former.get(id).map(String::as_str), &stored).await? else {
+            let Some(attributes) = self.plan(&hashed, &former, &stored).await? else {
                 self.progress.inc(1);
                 continue;
             };

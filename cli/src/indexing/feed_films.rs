@@ -143,7 +143,7 @@ impl Feed<'_> {
                 let is_same = decide(digest.as_bytes(), stored.get(id), Some(&attributes), self.replaces(id)).is_none();
                 // Only a frame that the record knows as expired is counted as such.
                 let is_marked = self.settings.record.has_expired(id);
-                if !(if is_marked { self.has_expired(id, digest, None, &stored).await } else { is_same }) {
+                if !(if is_marked { self.has_expired(id, digest, &[], &stored).await } else { is_same }) {
                     return Ok(false);
                 }
             }

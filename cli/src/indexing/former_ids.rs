@@ -7,13 +7,13 @@ use parking_lot::Mutex;
 
 use super::folder_content::FolderContent;
 use super::index_record::IndexRecord;
-use super::picture_file::PictureFile;
+use super::picture_file::{PictureFile, Stamp};
 
 /// Ids whose files are gone or have another picture now.
 #[derive(Debug, Default)]
 pub(crate) struct FormerIds {
-    /// By the digest of the picture that they had.
-    ids: HashMap<blake3::Hash, Vec<String>>,
+    /// With the stamps that their files had, by the digest of the picture that they had.
+    ids: HashMap<blake3::Hash, Vec<(String, Stamp)>>,
     /// Ids whose picture is now in another file: what has their file name now is another picture, not a new version.
     moved: HashSet<String>,
     changes: Mutex<Changes>,
@@ -30,9 +30,9 @@ struct Changes {
 impl FormerIds {
     /// `files`: all files of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
-        let (mut ids, mut changes) = (HashMap::<_, Vec<String>>::new(), Changes::default());
+        let (mut ids, mut changes) = (HashMap::<_, Vec<_>>::new(), Changes::default());
         for (id, indexed) in record.indexed.iter().filter(|(id, _)| folder_content.lacks(id)) {
-            ids.entry(indexed.digest).or_default().push(id.clone());
+            ids.entry(indexed.digest).or_default().push((id.clone(), indexed.stamp));
         }
         let changed = || files.iter().filter(|file| record.digest(file).is_none());
         let mut by_stamp = HashMap::<_, Vec<&str>>::new();
@@ -49,7 +49,7 @@ impl FormerIds {
             if has_moved {
                 moved.insert(file.id.clone());
             }
-            ids.entry(indexed.digest).or_default().push(file.id.clone());
+            ids.entry(indexed.digest).or_default().push((file.id.clone(), indexed.stamp));
             // Another size shows another picture. Web servers tell it later.
             if !has_moved && (file.stamp.modified == 0 || file.stamp.bytes == indexed.stamp.bytes) {
                 changes.unsure.insert(file.id.clone(), indexed.digest);
@@ -82,40 +82,56 @@ impl FormerIds {
         }
     }
 
-    /// The former id of the picture that is now `id`. Of several copies, the one whose path ended most alike.
-    pub(super) fn find(&self, digest: &blake3::Hash, id: &str) -> Option<String> {
-        let alike = |old: &str| old.bytes().rev().zip(id.bytes().rev()).take_while(|(a, b)| a == b).count();
-        let ids = self.ids.get(digest).filter(|ids| ids.iter().all(|old| old != id))?;
+    /// The ids that the picture of `file` most likely had before.
+    pub(super) fn find(&self, digest: &blake3::Hash, file: &PictureFile) -> Vec<String> {
+        let ids = self.ids.get(digest).filter(|ids| ids.iter().all(|(old, _)| *old != file.id));
         let changes = self.changes.lock();
-        let ids = ids.iter().filter(|old| !changes.unsure.contains_key(*old));
-        ids.max_by_key(|old| (alike(old), std::cmp::Reverse(old.as_str()))).cloned()
+        let ids = ids.into_iter().flatten().filter(|(old, _)| !changes.unsure.contains_key(old));
+        most_alike(file, ids, |(old, stamp)| (old, *stamp)).into_iter().map(|(old, _)| old.clone()).collect()
     }
+}
+
+/// Of copies of one picture, those that `file` most likely was: a renamed file keeps its time, and often the end of its
+/// path. `describe` returns the id and the stamp of a copy.
+pub(super) fn most_alike<T>(
+    file: &PictureFile,
+    copies: impl Iterator<Item = T>,
+    describe: impl Fn(&T) -> (&str, Stamp),
+) -> Vec<T> {
+    let likeness = |copy: &T| {
+        let (id, stamp) = describe(copy);
+        let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
+        (stamp == file.stamp, parts.take_while(|(old, new)| old == new).count())
+    };
+    let mut copies: Vec<T> = copies.collect();
+    let best = copies.iter().map(likeness).max();
+    copies.retain(|copy| Some(likeness(copy)) == best);
+    copies
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::indexing::Stamp;
     use crate::indexing::indexed_file::IndexedFile;
 
+    fn file(id: &str, modified: u64) -> PictureFile {
+        PictureFile { id: id.into(), stamp: Stamp { bytes: 5, modified }, ..PictureFile::default() }
+    }
+
     #[test]
-    fn copies_are_told_apart_by_their_paths() {
+    fn copies_are_told_apart_by_their_times_and_paths() {
         let digest = blake3::hash(b"1");
-        let ids = [(digest, vec!["2023/a.jpg".to_owned(), "2024/a.jpg".to_owned()])].into();
-        let ids = FormerIds { ids, ..FormerIds::default() };
-        assert_eq!(ids.find(&digest, "archive/2024/a.jpg").unwrap(), "2024/a.jpg");
-        assert_eq!(ids.find(&digest, "b.png").unwrap(), "2023/a.jpg");
-        assert_eq!(ids.find(&blake3::hash(b"2"), "b.png"), None);
-        assert_eq!(ids.find(&digest, "2023/a.jpg"), None, "it has not moved");
+        let copies = [file("cats/a.jpg", 7), file("dog/a.jpg", 8)].map(|file| (file.id, file.stamp));
+        let ids = FormerIds { ids: [(digest, copies.into())].into(), ..FormerIds::default() };
+        assert_eq!(ids.find(&digest, &file("archive/dog/a.jpg", 9)), ["dog/a.jpg"]);
+        assert_eq!(ids.find(&digest, &file("archive/dog/a.jpg", 7)), ["cats/a.jpg"]);
+        assert_eq!(ids.find(&digest, &file("dogs/a.jpg", 9)), ["cats/a.jpg", "dog/a.jpg"]);
+        assert!(ids.find(&blake3::hash(b"2"), &file("b.png", 7)).is_empty());
+        assert!(ids.find(&digest, &file("cats/a.jpg", 9)).is_empty(), "it has not moved");
     }
 
     #[test]
     fn a_picture_that_has_moved_leaves_nothing_behind() {
-        let file = |id: &str, modified| PictureFile {
-            id: id.into(),
-            stamp: Stamp { bytes: 5, modified },
-            ..PictureFile::default()
-        };
         let has_moved = |now: &[(&str, u64)]| {
             let mut record = IndexRecord::default();
             record.indexed.insert("a.jpg".into(), IndexedFile::new(file("a.jpg", 7).stamp, blake3::hash(b"1")));
@@ -140,12 +156,12 @@ mod tests {
     fn a_file_that_may_still_have_its_picture_was_not_renamed() {
         let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
         let changes = Changes { unsure: [("a.jpg".to_owned(), old)].into(), ..Changes::default() };
-        let ids = [(old, vec!["a.jpg".to_owned()])].into();
+        let ids = [(old, vec![("a.jpg".to_owned(), Stamp::default())])].into();
         let ids = FormerIds { ids, changes: Mutex::new(changes), ..FormerIds::default() };
         ids.see("a.jpg", &old, false);
-        assert_eq!(ids.find(&old, "copy.jpg"), None);
+        assert!(ids.find(&old, &file("copy.jpg", 7)).is_empty());
         ids.see("a.jpg", &new, true);
-        assert_eq!(ids.find(&old, "b.jpg").unwrap(), "a.jpg");
+        assert_eq!(ids.find(&old, &file("b.jpg", 7)), ["a.jpg"]);
 
         assert!(!ids.has_copy("a.jpg", old.as_bytes()));
         ids.see("old/a.jpg", &old, true);

@@ -10,7 +10,6 @@ use omma_client::proto::Image;
 use parking_lot::Mutex;
 use prost::Message;
 
-use super::attributes::Attributes;
 use super::indexed_file::IndexedFile;
 use super::picture_file::Stamp;
 
@@ -64,11 +63,9 @@ impl Journal {
         self.replaced.lock().entry(replaced.1.content_digest.clone()).or_default().push(replaced);
     }
 
-    /// The attributes of a replaced image that had this picture. Of several such images, `id` is preferred.
-    pub(super) fn attributes(&self, digest: &blake3::Hash, id: Option<&str>) -> Option<Attributes> {
-        let replaced = self.replaced.lock();
-        let images = replaced.get(digest.as_slice())?.iter().map(|(_, image)| image);
-        images.max_by_key(|image| Some(image.id.as_str()) == id).map(|image| image.attributes.clone())
+    /// The replaced images that had this picture, the latest last.
+    pub(super) fn replaced(&self, digest: &blake3::Hash) -> Vec<Replaced> {
+        self.replaced.lock().get(digest.as_slice()).cloned().unwrap_or_default()
     }
 
     /// Forgets replaced images, except those for whose stamps `is_needed` holds.
@@ -100,6 +97,7 @@ mod tests {
     use omma_client::attributes::integer;
 
     use super::*;
+    use crate::indexing::attributes::Attributes;
 
     #[tokio::test]
     async fn the_next_run_knows_what_a_killed_one_has_noted() {
@@ -117,8 +115,8 @@ mod tests {
 
         let mut journal = Journal::open(Some(&record));
         assert_eq!(journal.unanswered, sent);
-        assert_eq!(journal.attributes(&old, Some("a b.jpg")), Some(number(1)));
-        assert_eq!((journal.attributes(&old, None), journal.attributes(&new, None)), (Some(number(2)), None));
+        assert_eq!(journal.replaced(&old), [image("a b.jpg", 1), image("copy.jpg", 2)]);
+        assert_eq!(journal.replaced(&new), []);
         journal.unanswered.clear();
         journal.retain_replaced(|_| false);
         assert_eq!(journal.print(), "");

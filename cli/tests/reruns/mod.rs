@@ -1,4 +1,5 @@
-//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, and pictures that are encoded again.
+//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, renamed copies, and pictures that are
+//! encoded again.
 
 use super::*;
 
@@ -102,4 +103,41 @@ async fn stored_pictures_are_encoded_again_on_request() {
         assert_eq!((some(&report, &["unchanged", "reencoded"]), code), (expected, Some(0)), "{report}");
     }
     assert_eq!(place.attribute("a.jpg", "price").await, 5);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
+    let place = Place::new().await;
+    let set_time = |name: &str, seconds| {
+        let file = std::fs::File::options().append(true).open(place.disk.path().join("album").join(name)).unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+    };
+    let rename = |from: [&str; 2], to: [&str; 2]| {
+        (0..2).for_each(|n| place.rename(&format!("album/{}", from[n]), &format!("album/{}", to[n])));
+    };
+    let prices = async |[one, other]: [&str; 2]| {
+        let (got, _) = place.run(&["get", one, other]).await;
+        [0, 1].map(|n| got["images"][n]["attributes"]["price"].clone())
+    };
+    let [first, second, third] = [["a.jpg", "b.jpg"], ["d.jpg", "c.jpg"], ["e.jpg", "f.jpg"]];
+    for (name, seconds) in first.into_iter().zip(1..) {
+        place.write(name, "one picture");
+        set_time(name, seconds);
+    }
+    place.table("id,price\na.jpg,10\nb.jpg,99\n");
+    place.index_with_table(&[]).await;
+    rename(first, second);
+    assert_eq!(place.run(&["index", "album", "--prune"]).await.0["deleted"], 2);
+    assert_eq!(prices(second).await, [10, 99]);
+
+    // With one time, nothing tells them apart.
+    second.iter().for_each(|name| set_time(name, 3));
+    place.run(&["index", "album"]).await;
+    rename(second, third);
+    let (report, code) = place.run(&["index", "album", "--prune"]).await;
+    assert_eq!((some(&report, &["created", "deleted", "kept"]), code), (json!([0, 0, 2]), Some(1)), "{report}");
+    assert!(report["failed"][0]["reason"].as_str().unwrap().contains("c.jpg or d.jpg"), "{report}");
+    place.table("id,price\ne.jpg,10\nf.jpg,99\n");
+    place.index_with_table(&["--prune"]).await;
+    assert_eq!((prices(third).await, place.ids().len()), ([json!(10), json!(99)], 2));
 }
