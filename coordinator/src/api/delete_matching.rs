@@ -11,13 +11,12 @@ use omma_common::error::ApiError;
 use omma_common::ids::METADATA_GROUP;
 use omma_common::retry::Backoff;
 use omma_common::session::Session;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{self as node, MetadataRefusal, NoteDeletion, RequestIdentity};
+use omma_proto::internal::v1::{self as node, NoteDeletion};
 use omma_proto::v1 as pb;
 
 use super::filter;
 use super::list::count;
-use super::propose::{other_refusal, propose};
+use super::propose::note;
 use super::request_id::identity;
 use crate::access::{Scope, may_have_taken_effect};
 use crate::cluster_map::Collection;
@@ -53,20 +52,6 @@ pub(super) async fn delete_matching_images(
         tracing::debug!(%error, "the counts of a deletion were not noted");
     }
     Ok(answer)
-}
-
-/// Notes a deletion in the metadata. Returns the earlier note of the same request, if there is one.
-async fn note(
-    context: &Context,
-    request: &RequestIdentity,
-    note: NoteDeletion,
-) -> Result<Option<NoteDeletion>, ApiError> {
-    match propose(context, Some(request), Command::NoteDeletion(note)).await?.map(|done| done.first_command) {
-        Ok(Some(Command::NoteDeletion(first))) => Ok(Some(first)),
-        // Until the last node is upgraded, requests are not remembered.
-        Ok(_) | Err(MetadataRefusal::FeatureLevelTooLow | MetadataRefusal::Invalid) => Ok(None),
-        Err(refusal) => Err(other_refusal(refusal)),
-    }
 }
 
 /// Refuses a filter that holds because no image has an attribute: its name is probably misspelt.

@@ -1,7 +1,7 @@
 //! An operation of many calls keeps the collection that it began with, whatever happens to its alias.
 
 use anyhow::{Context, Result, ensure};
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use omma_client::filter::exists;
 use omma_client::{IngestOptions, ListOptions, Omma, image_from_embedding};
 use omma_integration_tests::cluster::Cluster;
@@ -65,6 +65,29 @@ async fn a_stream_keeps_its_collection_without_the_help_of_its_client() -> Resul
     requests.send(request("d")).await?;
     answers.get_mut().message().await?;
     ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["abcd", "ab"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_is_sent_again_keeps_its_collection() -> Result<()> {
+    let (omma, [first, second]) = prepare("switch-again").await?;
+    let mut client = Cluster::shared().await?.client()?.images();
+    let mut send = async |ids: &[&str]| {
+        let request = |id: &&str| pb::IngestImagesRequest {
+            collection: "switch-again".into(),
+            image: Some(image(id)),
+            request_id: format!("request-{id}"),
+            ..Default::default()
+        };
+        let requests = futures::stream::iter(ids.iter().map(request).collect::<Vec<_>>());
+        let answers = client.ingest_images(requests).await?.into_inner();
+        anyhow::Ok(answers.map_ok(|answer| answer.collection_uid).try_collect::<Vec<_>>().await?)
+    };
+    send(&["c", "d"]).await?;
+    omma.set_alias("switch-again", &second.name).await?;
+    ensure!(send(&["c", "d", "e", "f"]).await? == [first.uid; 4]);
+    ensure!(send(&["g"]).await? == [second.uid]);
+    ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["abcdef", "abg"]);
     Ok(())
 }
 
