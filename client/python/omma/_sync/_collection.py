@@ -368,7 +368,9 @@ class Collection:
         deleted = uid = 0
         for begin in range(0, len(all_ids), _MAX_DELETED_IDS):
             batch = all_ids[begin : begin + _MAX_DELETED_IDS]
-            request = pb.DeleteImagesRequest(collection=self.name, collection_uid=uid, ids=batch, request_id=new_request_id())
+            request = pb.DeleteImagesRequest(
+                collection=self.name, collection_uid=uid, ids=batch, request_id=new_request_id()
+            )
             response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
             self._connection.session.record(response.session_token)
             deleted, uid = deleted + response.deleted_count, response.collection_uid
