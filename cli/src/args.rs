@@ -153,7 +153,11 @@ pub(crate) struct InCollection {
 
 pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = humantime::parse_duration(text).map_err(|e| format!("{e}; write 500ms, 30s, 2min"))?;
-    if timeout.is_zero() { Err("must be longer than nothing".into()) } else { Ok(timeout) }
+    match timeout {
+        Duration::ZERO => Err("must be longer than nothing".into()),
+        _ if timeout.as_secs() > 366 * 24 * 3600 => Err("must be a year at most".into()),
+        _ => Ok(timeout),
+    }
 }
 
 #[cfg(test)]
@@ -165,6 +169,14 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn times_have_bounds() {
+        assert_eq!(
+            ["0s", "1year", "18446744073709551615s"].map(|text| parse_timeout(text).is_ok()),
+            [false, true, false]
+        );
     }
 
     #[test]

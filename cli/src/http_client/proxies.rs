@@ -13,8 +13,32 @@ type Setting = Option<Result<Url, RequestError>>;
 pub(crate) struct Proxies {
     http: Setting,
     https: Setting,
-    /// Matches the hosts that `no_proxy` does not name; `None` if it names all.
-    proxied: Option<Matcher>,
+    exempt: Vec<Exemption>,
+}
+
+/// An entry of `no_proxy`.
+struct Exemption {
+    /// Matches the hosts that the entry does not name; `None` if it names all. The matcher's own `*` leaves out
+    /// addresses.
+    others: Option<Matcher>,
+    port: Option<u16>,
+}
+
+impl Exemption {
+    fn new(entry: &str) -> Self {
+        // The last colon of an IPv6 address is not that of a port.
+        let split = entry.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
+        let split = split.and_then(|(host, port)| Some((host, Some(port.parse().ok()?))));
+        let (host, port) = split.unwrap_or((entry, None));
+        let name = host.trim_start_matches("*.").trim_matches(['[', ']']);
+        Self { others: (host != "*").then(|| Matcher::builder().all("http://any").no(name).build()), port }
+    }
+
+    fn covers(&self, url: &Url) -> bool {
+        let server = url.origin().ascii_serialization().parse::<Uri>().unwrap_or_default();
+        self.port.is_none_or(|port| url.port_or_known_default() == Some(port))
+            && self.others.as_ref().is_none_or(|others| others.intercept(&server).is_none())
+    }
 }
 
 impl Proxies {
@@ -27,18 +51,15 @@ impl Proxies {
         };
         let proxy = |name| read(name).map(|(value, name)| parse(&name, value.trim()));
         let (exempt, _) = read("no_proxy").unwrap_or_default();
-        // The matcher's own `*` leaves out addresses.
-        let is_all = exempt.split(',').any(|host| host.trim() == "*");
-        let proxied = (!is_all).then(|| Matcher::builder().all("http://any").no(exempt).build());
-        Self { http: proxy("http_proxy"), https: proxy("https_proxy"), proxied }
+        let exempt = exempt.split(',').map(|entry| Exemption::new(entry.trim())).collect();
+        Self { http: proxy("http_proxy"), https: proxy("https_proxy"), exempt }
     }
 
     /// The proxy for `url`, if it has one. This machine and its link never have one: the proxy would ask its own.
     pub(super) fn of(&self, url: &Url) -> Result<Option<&Url>, RequestError> {
         let is_localhost = host(url).trim_end_matches('.').rsplit('.').next() == Some("localhost");
         let is_local = is_localhost || AddressSpace::of_literal(url) == Some(AddressSpace::Local);
-        let server = url.origin().ascii_serialization().parse::<Uri>().unwrap_or_default();
-        let is_proxied = self.proxied.as_ref().is_some_and(|hosts| hosts.intercept(&server).is_some());
+        let is_proxied = !self.exempt.iter().any(|entry| entry.covers(url));
         let setting = if url.scheme() == "https" { &self.https } else { &self.http };
         setting.as_ref().filter(|_| is_proxied && !is_local).map(|set| set.as_ref().map_err(Clone::clone)).transpose()
     }
@@ -94,6 +115,11 @@ mod tests {
             ("http_proxy=p:1 no_proxy=b,.example", "http://a.example/", ""),
             ("http_proxy=p:1 NO_PROXY=example", "http://a.example:8/", ""),
             ("http_proxy=p:1 NO_PROXY=example", "http://anexample/", "http://p:1"),
+            ("http_proxy=p:1 no_proxy=*.example", "http://a.example/", ""),
+            ("http_proxy=p:1 no_proxy=a:80", "http://a/", ""),
+            ("http_proxy=p:1 no_proxy=a:80", "http://a:8/", "http://p:1"),
+            ("http_proxy=p:1 no_proxy=fd00::1", "http://[fd00::1]:8/", ""),
+            ("http_proxy=p:1 no_proxy=[fd00::1]:8", "http://[fd00::1]:8/", ""),
             ("http_proxy=p:1 no_proxy=10.0.0.0/8", "http://10.1.2.3/", ""),
             ("http_proxy=p:1 no_proxy=*", "http://10.1.2.3/", ""),
             ("http_proxy=p:1", "http://10.1.2.3/", "http://p:1"),

@@ -109,6 +109,10 @@ async fn picture(mut answer: Response) -> Result<(Bytes, Stamp), FetchError> {
     let bytes = bytes.ok_or_else(|| FetchError::Lasting(format!("is larger than {} MiB", MOST_BYTES >> 20)))?;
     // Many servers answer a page that says that there is no such picture.
     if of_bytes(&bytes) == Kind::Other {
+        // Answers that were decompressed have lost this header.
+        if let Some(coding) = text(&answer, header::CONTENT_ENCODING).filter(|coding| *coding != "identity") {
+            return Err(FetchError::Lasting(format!("has the Content-Encoding {coding:?}, which is not supported")));
+        }
         let is_page = bytes.trim_ascii_start().starts_with(b"<");
         // Servers go by the name, too.
         let kind = match text(&answer, header::CONTENT_TYPE).filter(|kind| !kind.starts_with("image/")) {
