@@ -110,7 +110,12 @@ pub(crate) fn with_field_path(status: RpcStatus, path: &str) -> RpcStatus {
 
 /// A status that does not come from an Omma process: the connection failed, or gRPC refused the call.
 fn transport(status: &Status, address: &str) -> CallError {
-    let message = format!("shard node {address}: {}", status.message());
+    let message = match status.code() {
+        Code::OutOfRange => {
+            format!("the data for or from shard node {address} do not fit into a message: ask for fewer images")
+        }
+        _ => format!("shard node {address}: {}", status.message()),
+    };
     let (next, reason) = match status.code() {
         Code::DeadlineExceeded => (RetryAction::Stop, Reason::DeadlineExceeded),
         // tonic's message when a grpc-timeout has passed, on either side.

@@ -25,6 +25,8 @@ const MAX_IMAGES: usize = 256;
 /// Largest thumbnail. The encoder's have 256 × 1024 pixels at most, which take less even without compression.
 const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 const MICROS: i64 = 1_000_000;
+/// The end of the year 9999, and of the range of a `Timestamp`.
+const LAST_SECOND: i64 = 253_402_300_799;
 /// Tolerated deviation of a stored embedding's length from 1.
 const LENGTH_TOLERANCE: f32 = 1e-3;
 /// Room for `omma.colours`, which a shard node adds after the attributes of a put were checked.
@@ -83,7 +85,7 @@ async fn map_without_moves(context: &Context) -> Result<Arc<ClusterMap>, ApiErro
 }
 
 fn moving() -> ApiError {
-    let text = "slots are moving between shard groups: begin the backup when ListMoves shows none";
+    let text = "slots are moving between shard groups: begin the backup when `omma cluster moves` shows none";
     ApiError::new(Reason::SlotsMoved, text)
 }
 
@@ -177,6 +179,13 @@ fn record(path: &str, image: &pb::BackupImage, dimension: usize, limits: &Limits
     let (digest, thumbnail) = (image.content_digest.len(), image.thumbnail.len());
     validate::bytes_at_most(&format!("{path}.content_digest"), digest, "digest bytes", blake3::OUT_LEN)?;
     validate::bytes_at_most(&format!("{path}.thumbnail"), thumbnail, "thumbnail bytes", MAX_THUMBNAIL_BYTES)?;
+    if (1..blake3::OUT_LEN).contains(&digest) {
+        let problem = format!("has {digest} bytes; a digest has {}", blake3::OUT_LEN);
+        return Err(ApiError::field(format!("{path}.content_digest"), problem));
+    }
+    if image.create_time.is_some_and(|time| time.seconds > LAST_SECOND) {
+        return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
+    }
     let field = format!("{path}.embedding");
     let values = vector::from_bytes(&image.embedding).map_err(|e| ApiError::field(&field, e))?;
     let length = values.iter().map(|v| v * v).sum::<f32>().sqrt();
@@ -225,7 +234,10 @@ mod tests {
             assert_eq!(read(&image(bad)).unwrap_err().reason, Reason::InvalidEmbedding, "{bad:?}");
         }
         let nameless = pb::BackupImage { id: String::new(), ..image(&[0.6, 0.8]) };
-        assert!(read(&nameless).is_err());
+        let late =
+            pb::BackupImage { create_time: Some(Timestamp { seconds: 1 << 62, nanos: 0 }), ..image(&[0.6, 0.8]) };
+        let short_digest = pb::BackupImage { content_digest: vec![1], ..image(&[0.6, 0.8]) };
+        assert!([nameless, late, short_digest].iter().all(|image| read(image).is_err()));
         let value = pb::AttributeValue { kind: Some(pb::attribute_value::Kind::BoolValue(true)) };
         let attributes = (0..65).map(|n| (n.to_string(), value.clone())).collect();
         let error = read(&pb::BackupImage { attributes, ..image(&[0.6, 0.8]) }).unwrap_err();
