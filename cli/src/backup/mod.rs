@@ -26,7 +26,7 @@ pub(crate) use location::{BackupLocation, is_bucket};
 use manifest::{GroupManifest, Manifest};
 pub(crate) use restore::{RestoreArgs, run as run_restore};
 use series::Origin;
-pub(crate) use store::{Purpose, Store, StoreError};
+pub(crate) use store::{Purpose, Store, StoreError, other_endpoint};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true))]
@@ -59,13 +59,15 @@ struct Summary {
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
     let place = Store::open(BackupLocation::parse(&args.to).map_err(CliError::Usage)?, Purpose::Writing).await?;
+    // With --keep, each backup has a folder of its own.
+    let _lock = if args.keep.is_none() { place.lock()? } else { None };
     if manifest::finished(&place).await?.is_some() {
         let text = format!("{} already has a finished backup: choose another destination", place.location);
         return Err(CliError::Failed(text));
     }
     let omma = context.connect().await?;
     let begun = match &args.collection {
-        Some(name) => Some(omma.begin_backup(name, &[]).await?),
+        Some(name) => Some(take::begin(&omma, name).await?),
         None => None,
     };
     let origin = match &begun {

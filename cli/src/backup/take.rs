@@ -1,8 +1,12 @@
 //! Takes a backup of one collection, or of all collections and aliases.
 
+use std::time::Duration;
+
 use futures::future::try_join_all;
-use omma_client::Omma;
 use omma_client::proto::{BeginBackupResponse, Collection};
+use omma_client::{ClientError, Omma};
+use omma_common::error::Reason;
+use tokio::time::{Instant, sleep};
 
 use super::layout::{self, MANIFEST};
 use super::manifest::{self, ClusterManifest, FORMAT, Finished, GroupManifest, Manifest};
@@ -14,6 +18,30 @@ use crate::exit::CliError;
 use crate::output::note;
 use crate::progress;
 use crate::text::count;
+
+/// How long a backup waits for slots that move, and the pause between its tries.
+const WAIT_FOR_MOVES: Duration = Duration::from_secs(3600);
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Takes the snapshots of a collection.
+pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse, ClientError> {
+    after_moves(WAIT_FOR_MOVES, async || omma.begin_backup(name, &[]).await).await
+}
+
+/// Repeats a call while it is refused because slots move, for at most `patience`.
+async fn after_moves<T>(patience: Duration, call: impl AsyncFn() -> Result<T, ClientError>) -> Result<T, ClientError> {
+    let (begun, mut has_told) = (Instant::now(), false);
+    loop {
+        match call().await {
+            Err(error) if error.reason() == Some(Reason::SlotsMoved) && begun.elapsed() < patience => {}
+            result => return result,
+        }
+        if !std::mem::replace(&mut has_told, true) {
+            note("omma: waiting up to an hour for slots that move between shard groups; see `omma cluster moves`");
+        }
+        sleep(PAUSE).await;
+    }
+}
 
 /// Backs up the collection whose snapshots have `begun`. Keeps the groups that an interrupted run has finished.
 pub(super) async fn collection(omma: &Omma, store: &Store, begun: BeginBackupResponse) -> Result<Manifest, CliError> {
@@ -110,8 +138,11 @@ async fn member(omma: &Omma, all: &Store, cluster_id: &str, listed: &Collection)
             Some(found)
         }
         Some(_) => {
-            let text = format!("{} has a backup of another collection: choose another destination", store.location);
-            return Err(CliError::Failed(text));
+            return Err(CliError::Failed(format!(
+                "{} has a backup of another collection, which may have had this name before: move that backup away, \
+                 or choose another destination",
+                store.location
+            )));
         }
     };
     if let Some(found) = found
@@ -120,7 +151,7 @@ async fn member(omma: &Omma, all: &Store, cluster_id: &str, listed: &Collection)
         note(format!("{}: {} are there already", listed.name, count(found.images, "image", "images")));
         return Ok(found);
     }
-    let begun = omma.begin_backup(&listed.name, &[]).await?;
+    let begun = begin(omma, &listed.name).await?;
     check_same(&begun, cluster_id, listed)?;
     collection(omma, &store, begun).await
 }
@@ -145,4 +176,26 @@ async fn is_intact(store: &Store, manifest: &Manifest) -> Result<bool, CliError>
 /// Whether the cluster says that it no longer has the collection.
 async fn is_deleted(omma: &Omma, collection: &Collection) -> bool {
     omma.list_collections().await.is_ok_and(|all| all.iter().all(|other| other.uid != collection.uid))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use omma_common::error::ApiError;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_backup_waits_for_moves_but_not_for_ever() {
+        for (reason, patience, begins) in [
+            (Reason::SlotsMoved, WAIT_FOR_MOVES, true),
+            (Reason::SlotsMoved, Duration::ZERO, false),
+            (Reason::DiskFull, WAIT_FOR_MOVES, false),
+        ] {
+            let refusal = Cell::new(Some(ClientError::from(ApiError::new(reason, "not now").to_status())));
+            let result = after_moves(patience, async || refusal.take().map_or(Ok(()), Err)).await;
+            assert_eq!(result.is_ok(), begins, "{reason:?} within {patience:?}");
+        }
+    }
 }

@@ -7,6 +7,7 @@ mod http;
 mod s3;
 mod store_error;
 
+use std::fs::{File, TryLockError};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -17,6 +18,7 @@ use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, WriteMultipar
 
 use super::layout::MANIFEST;
 use super::location::BackupLocation;
+pub(crate) use s3::other_endpoint;
 pub(crate) use store_error::StoreError;
 use store_error::{BucketNames, Kind, explain};
 
@@ -77,6 +79,16 @@ impl Store {
                 Ok(store)
             }
         }
+    }
+
+    /// Keeps other backups out of a folder until the file is dropped. Buckets and some network drives have no locks.
+    pub(super) fn lock(&self) -> Result<Option<File>, StoreError> {
+        let BackupLocation::Folder(path) = &self.location else { return Ok(None) };
+        let folder = File::open(path).ok();
+        if let Some(Err(TryLockError::WouldBlock)) = folder.as_ref().map(File::try_lock) {
+            return Err(StoreError::cannot(&format!("use {}", self.location), "another backup is being written there"));
+        }
+        Ok(folder)
     }
 
     /// Checks that the bucket exists and may be read.

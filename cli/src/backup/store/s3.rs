@@ -14,7 +14,7 @@ use url::Url;
 use super::http::WebConnector;
 use super::store_error::{BucketNames, StoreError};
 use crate::exit::innermost;
-use crate::http_client::Settings;
+use crate::http_client::{Settings, without_password};
 
 /// Time limit of a request of at most 5 MiB and its response. With four at once, 350 KB/s are too slow.
 const REQUEST: Duration = Duration::from_secs(60);
@@ -33,12 +33,8 @@ pub(super) struct OpenBucket {
     pub(super) names: BucketNames,
 }
 
-/// Opens a bucket, as the environment variables say. All names will be relative to `prefix`.
-pub(super) fn open(
-    bucket: &str,
-    prefix: &str,
-    environment: impl Iterator<Item = (String, String)>,
-) -> Result<OpenBucket, StoreError> {
+/// The settings of the environment variables, and the file with certificate authorities that they name.
+fn configure(environment: impl Iterator<Item = (String, String)>) -> (AmazonS3Builder, Option<PathBuf>) {
     // Not all servers can delete many objects with one request.
     let mut builder = AmazonS3Builder::new().with_disable_bulk_delete(true);
     let mut authorities = None;
@@ -53,14 +49,32 @@ pub(super) fn open(
             builder = builder.with_config(key, value);
         }
     }
+    (builder, authorities)
+}
+
+fn endpoint(builder: &AmazonS3Builder) -> Option<String> {
+    builder.get_config_value(&Key::S3Endpoint).or_else(|| builder.get_config_value(&Key::Endpoint))
+}
+
+/// The server of all buckets, without a password, if the environment names another one than Amazon's.
+pub(crate) fn other_endpoint() -> Option<String> {
+    endpoint(&configure(std::env::vars()).0).map(|url| without_password(&url).trim_end_matches('/').to_owned())
+}
+
+/// Opens a bucket, as the environment variables say. All names will be relative to `prefix`.
+pub(super) fn open(
+    bucket: &str,
+    prefix: &str,
+    environment: impl Iterator<Item = (String, String)>,
+) -> Result<OpenBucket, StoreError> {
+    let (builder, authorities) = configure(environment);
     let allow_http = builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp));
     let options = ClientOptions::new()
         .with_allow_http(allow_http.is_some_and(|said| said.eq_ignore_ascii_case("true")))
         .with_timeout(REQUEST)
         .with_connect_timeout(CONNECT);
     let region = builder.get_config_value(&Key::Region).unwrap_or_else(|| "us-east-1".to_owned());
-    let endpoint = builder.get_config_value(&Key::S3Endpoint).or_else(|| builder.get_config_value(&Key::Endpoint));
-    let endpoint = endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
+    let endpoint = endpoint(&builder).unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
     let settings = Settings { trust: ServerTrust { ca: authorities }, ..Settings::default() };
     let route = Url::parse(&endpoint).map(|url| settings.proxies.route(&url)).unwrap_or_default();
     let names = BucketNames { bucket: bucket.to_owned(), endpoint, route, region };

@@ -58,6 +58,7 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
     ensure!(taken["images"] == 1 && taken["collection"] == "a", "{taken}");
 
     let recreate = async || {
+        failed(&output(command("a", "recreated")?).await?, "another backup")?;
         omma.delete_collection("d").await?;
         create(&cluster, "d", &["new"]).await
     };
