@@ -289,11 +289,15 @@ async fn index_bucket(place: &Place, web: &Web) -> Value {
     index_bucket_with(place, web, &["--prune"]).await
 }
 
-async fn index_bucket_with(place: &Place, web: &Web, more: &[&str]) -> Value {
+fn bucket_command(place: &Place, web: &Web, more: &[&str]) -> Command {
     let mut command = place.omma(&[&["index", "s3://photos/2024", "--json"], more].concat());
     command.envs([("AWS_ENDPOINT_URL", web.url("")), ("AWS_ACCESS_KEY_ID", "a".into())]);
     command.envs([("AWS_SECRET_ACCESS_KEY", "b"), ("AWS_REGION", "r")]).env("TMPDIR", place.disk.path());
-    let output = finished(command).await;
+    command
+}
+
+async fn index_bucket_with(place: &Place, web: &Web, more: &[&str]) -> Value {
+    let output = finished(bucket_command(place, web, more)).await;
     serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)))
 }
 

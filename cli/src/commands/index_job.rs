@@ -58,7 +58,8 @@ impl<'a> Job<'a> {
         let begun = Instant::now();
         let source = Source::of(&args.paths, args.urls.as_deref())?;
         if args.prune.is_some() && !source.is_whole() {
-            return Err(CliError::Usage("--prune needs a folder, a bucket or a list of URLs, not single files".into()));
+            let why = "--prune needs a folder, a bucket or a file with URLs, not single files or a pipe";
+            return Err(CliError::Usage(why.into()));
         }
         if args.watch.is_some() && !matches!(source, Source::Folder(_)) {
             return Err(CliError::Usage("--watch needs a folder".into()));
@@ -209,7 +210,7 @@ impl<'a> Job<'a> {
             former: &FormerIds::of(
                 &self.record,
                 &folder_content,
-                &[listing.files.as_slice(), &listing.unopened].concat(),
+                &[listing.files.as_slice(), &listing.films, &listing.unopened].concat(),
             ),
             ffmpeg: ffmpeg.unwrap_or_default(),
         };

@@ -62,7 +62,7 @@ pub(super) async fn select(
 async fn move_records(from: &Path, collection: &Collection, source: &Source) -> Result<(), CliError> {
     let Some(to) = source.folder().filter(|_| source.is_whole()) else {
         return Err(CliError::Usage(
-            "--moved-from needs a folder, a bucket or a list of URLs, not single files".into(),
+            "--moved-from needs a folder, a bucket or a file with URLs, not single files or a pipe".into(),
         ));
     };
     let (made, former) = (collection.clone(), from.to_owned());

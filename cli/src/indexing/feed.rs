@@ -54,9 +54,15 @@ pub(super) struct HashedFile {
     pub(super) bytes: Option<Bytes>,
     /// Attributes of the picture itself: the film and the time of a frame.
     pub(super) own: Attributes,
+    /// For a frame: the attributes that all stored frames of its film have.
+    pub(super) of_film: Attributes,
 }
 
 impl HashedFile {
+    fn new(file: PictureFile, digest: blake3::Hash, bytes: Option<Bytes>) -> Self {
+        Self { file, digest, bytes, own: Attributes::new(), of_film: Attributes::new() }
+    }
+
     fn indexed(&self) -> IndexedFile {
         IndexedFile::new(self.file.stamp, self.digest).seen(nanos(SystemTime::now()))
     }
@@ -270,14 +276,13 @@ impl Feed<'_> {
                 self.progress.inc(1);
                 None
             }
-            (Some(digest), _) => Some(HashedFile { file, digest, bytes: None, own: Attributes::new() }),
+            (Some(digest), _) => Some(HashedFile::new(file, digest, None)),
         }
     }
 
     /// Reads a file. `before`: what an earlier run has read; a web server tells whether it has changed.
     async fn read(&self, mut file: PictureFile, before: Option<IndexedFile>) -> Option<HashedFile> {
         let read = self.settings.origin.read(&file, self.limits, before.as_ref().map(|before| before.stamp)).await;
-        let own = Attributes::new();
         let mut tally = self.tally.lock();
         match (read, before) {
             (Ok(Some((picture, stamp))), _) => {
@@ -285,11 +290,11 @@ impl Feed<'_> {
                     tally.scaled.insert(file.id.clone());
                 }
                 file.stamp = stamp;
-                return Some(HashedFile { file, digest: picture.digest, bytes: Some(picture.bytes), own });
+                return Some(HashedFile::new(file, picture.digest, Some(picture.bytes)));
             }
             (Ok(None), Some(before)) => {
                 file.stamp = before.stamp;
-                return Some(HashedFile { file, digest: before.digest, bytes: None, own });
+                return Some(HashedFile::new(file, before.digest, None));
             }
             // Only said of what was read before.
             (Ok(None), None) => {}

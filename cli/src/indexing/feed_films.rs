@@ -30,6 +30,14 @@ struct OpenFilm {
     film: Result<(Film, Option<TempPath>), String>,
     /// Ids of the frames so far.
     frames: HashSet<String>,
+    /// The attributes that all frames of its earlier version have.
+    attributes: Attributes,
+}
+
+impl OpenFilm {
+    fn new(file: PictureFile, film: Result<(Film, Option<TempPath>), String>, attributes: Attributes) -> Self {
+        Self { file, film, frames: HashSet::new(), attributes }
+    }
 }
 
 impl Feed<'_> {
@@ -71,13 +79,14 @@ impl Feed<'_> {
         }
         let copy = match self.settings.origin.copy(&file).await {
             Ok(copy) => copy,
-            Err(reason) => return Ok(Some(OpenFilm { file, film: Err(reason), frames: HashSet::new() })),
+            Err(reason) => return Ok(Some(OpenFilm::new(file, Err(reason), Attributes::new()))),
         };
         let path = copy.as_deref().unwrap_or(&file.path);
-        let mut foreign = HashMap::new();
+        let (stored, mut foreign) = (self.stored_frames(&file.id).await?, HashMap::new());
+        let attributes = if self.settings.former.has_moved(&file.id) { Attributes::new() } else { shared(&stored) };
         // In a second pass, the frames are those of the first.
         if self.again.is_none() {
-            for (id, digest) in self.stored_frames(&file.id).await? {
+            for Image { id, content_digest: digest, .. } in stored {
                 if !self.may_replace(&id, &digest).await {
                     foreign.insert(id, digest);
                 }
@@ -93,16 +102,16 @@ impl Feed<'_> {
             }
             Err(reason) => Err(reason),
         };
-        Ok(Some(OpenFilm { file, film: film.map(|film| (film, copy)), frames: HashSet::new() }))
+        Ok(Some(OpenFilm::new(file, film.map(|film| (film, copy)), attributes)))
     }
 
-    /// Ids and digests of the frames that the collection has under the id of a film.
-    async fn stored_frames(&self, film: &str) -> Result<Vec<(String, Vec<u8>)>, ClientError> {
+    /// The frames that the collection has under the id of a film.
+    async fn stored_frames(&self, film: &str) -> Result<Vec<Image>, ClientError> {
         let options = ListOptions { id_prefix: frames_of(film), ..ListOptions::default() };
         let mut frames = Vec::new();
         let take = |image: Image| {
             if frame_of(&image.id).is_some_and(|(of, _)| of == film) {
-                frames.push((image.id, image.content_digest));
+                frames.push(image);
             }
             true
         };
@@ -159,7 +168,7 @@ impl Feed<'_> {
         match next {
             Ok(Some(frame)) => {
                 open.frames.insert(id_of_frame(&open.file.id, frame.second));
-                let hashed = self.frame(&open.file, frame).await;
+                let hashed = self.frame(&open.file, &open.attributes, frame).await;
                 Some((hashed, open))
             }
             Ok(None) => {
@@ -192,11 +201,18 @@ impl Feed<'_> {
             return Ok(());
         }
         let mut old = Vec::new();
-        for (id, digest) in self.stored_frames(&open.file.id).await? {
-            if !open.frames.contains(&id) && self.may_replace(&id, &digest).await {
-                old.push(id);
+        for image in self.stored_frames(&open.file.id).await? {
+            if !open.frames.contains(&image.id) && self.may_replace(&image.id, &image.content_digest).await {
+                old.push(image);
             }
         }
+        // The earlier version may have another name now, and will need their attributes.
+        let (record, images) = (self.settings.record, old.iter().cloned());
+        let replaced: Vec<_> = images.filter_map(|image| Some((record.stamp(&image.id)?, image))).collect();
+        if !replaced.is_empty() {
+            record.journal.note(&[], replaced).await;
+        }
+        let old: Vec<String> = old.into_iter().map(|image| image.id).collect();
         for ids in old.chunks(MAX_IDS) {
             self.omma.delete_images(self.collection, ids.to_vec()).await?;
             self.tally.lock().old_frames.extend_from_slice(ids);
@@ -205,7 +221,7 @@ impl Feed<'_> {
     }
 
     /// Makes a frame a picture like others.
-    async fn frame(&self, film: &PictureFile, frame: Frame) -> Option<HashedFile> {
+    async fn frame(&self, film: &PictureFile, of_film: &Attributes, frame: Frame) -> Option<HashedFile> {
         let (id, limits) = (id_of_frame(&film.id, frame.second), self.limits);
         match self.again {
             Some(again) if !again.contains(&id) => return None,
@@ -219,9 +235,9 @@ impl Feed<'_> {
         let read = tokio::task::spawn_blocking(move || picture::from_bytes(frame.jpeg, &limits)).await;
         let reason = match read {
             Ok(Ok(picture)) => {
-                let own = attributes(&film.id, frame.second);
+                let (own, of_film) = (attributes(&film.id, frame.second), of_film.clone());
                 let file = PictureFile { id, ..film.clone() };
-                return Some(HashedFile { file, digest: picture.digest, bytes: Some(picture.bytes), own });
+                return Some(HashedFile { file, digest: picture.digest, bytes: Some(picture.bytes), own, of_film });
             }
             Ok(Err(PictureError::Failed(reason))) => reason,
             Ok(Err(_)) | Err(_) => "cannot be read".to_owned(),
@@ -229,6 +245,13 @@ impl Feed<'_> {
         self.tally.lock().failures.push(Failure { id, reason });
         None
     }
+}
+
+/// The attributes that all frames have, with the same values.
+fn shared(frames: &[Image]) -> Attributes {
+    let mut shared = frames.first().map(|frame| frame.attributes.clone()).unwrap_or_default();
+    shared.retain(|name, value| frames.iter().all(|frame| frame.attributes.get(name) == Some(value)));
+    shared
 }
 
 fn attributes(film: &str, second: f64) -> Attributes {

@@ -21,7 +21,7 @@ pub(super) struct AmbiguousRename(String, String);
 impl Feed<'_> {
     /// The attributes with which a file begins, instead of those of the image that has its id: those that its picture
     /// had under one of the ids `former`, or none if the image's picture has gone elsewhere and taken them along.
-    /// `None` if the file is that image's picture, or a new version of it.
+    /// A new frame begins with those of its film. `None` if the file is that image's picture, or a new version of it.
     pub(super) async fn inherited(
         &self,
         hashed: &HashedFile,
@@ -33,6 +33,7 @@ impl Feed<'_> {
             return Ok(Ok(None));
         }
         Ok(match self.former_attributes(hashed, former, stored) {
+            Ok(None) if !stored.contains_key(id) => Ok(Some(hashed.of_film.clone())),
             Ok(None) => Ok(self.has_moved(hashed, stored).await?.then(Attributes::new)),
             found => found,
         })

@@ -14,7 +14,7 @@ pub(crate) struct FolderContent {
     ids: HashSet<String>,
     /// Stamps of all files that are or may be pictures or films, with their ids.
     stamps: Vec<(String, Stamp)>,
-    /// Ids of files that are there, but cannot be indexed.
+    /// See [`Listing::others`].
     others: HashSet<String>,
     /// See [`Listing::just_gone`].
     just_gone: HashSet<String>,
@@ -81,6 +81,7 @@ impl FolderContent {
     pub(super) fn lacks(&self, id: &str) -> bool {
         let is_unsure = !id.starts_with(&self.scope)
             || self.others.contains(file_of(id))
+            || id.match_indices('/').any(|(at, _)| self.others.contains(&id[..at]))
             || self.unsure.iter().any(|start| id.starts_with(start))
             || (!self.unsure.is_empty() && id.starts_with(&self.digest_prefix));
         !self.has(id) && !is_unsure

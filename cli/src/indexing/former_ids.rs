@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 use parking_lot::Mutex;
 
 use super::folder_content::FolderContent;
+use super::ids::frame_of;
 use super::index_record::IndexRecord;
 use super::picture_file::{PictureFile, Stamp};
 
@@ -28,7 +29,7 @@ struct Changes {
 }
 
 impl FormerIds {
-    /// `files`: all files of the folder. `record`: what earlier runs have indexed.
+    /// `files`: all pictures and films of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
         let (mut ids, mut changes) = (HashMap::<_, Vec<_>>::new(), Changes::default());
         for (id, indexed) in record.indexed.iter().filter(|(id, _)| folder_content.lacks(id)) {
@@ -36,22 +37,28 @@ impl FormerIds {
         }
         let changed = || files.iter().filter(|file| record.digest(file).is_none());
         let mut by_stamp = HashMap::<_, Vec<&str>>::new();
-        let is_there_since =
-            |file: &PictureFile| record.indexed.get(&file.id).is_none_or(|old| old.stamp != file.stamp);
+        let is_there_since = |file: &PictureFile| record.stamp(&file.id) != Some(file.stamp);
         for file in changed().filter(|file| file.stamp.modified != 0 && is_there_since(file)) {
             by_stamp.entry((file.stamp.bytes, file.stamp.modified)).or_default().push(&file.id);
         }
-        let mut moved = HashSet::new();
-        for (file, indexed) in changed().filter_map(|file| Some((file, record.indexed.get(&file.id)?))) {
-            let same = by_stamp.get(&(indexed.stamp.bytes, indexed.stamp.modified));
+        let has_moved = |file: &&PictureFile| {
+            let same = record.stamp(&file.id).and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
             // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
-            let has_moved = same.into_iter().flatten().any(|other| !other.starts_with(&file.id));
-            if has_moved {
-                moved.insert(file.id.clone());
+            same.into_iter().flatten().any(|other| !other.starts_with(&file.id))
+        };
+        let is_changed = |file: &&PictureFile| record.indexed.contains_key(&file.id) || is_there_since(file);
+        let mut moved: HashSet<_> =
+            changed().filter(is_changed).filter(has_moved).map(|file| file.id.clone()).collect();
+        for (id, indexed) in &record.indexed {
+            if frame_of(id).is_some_and(|(film, _)| moved.contains(film)) {
+                moved.insert(id.clone());
+                ids.entry(indexed.digest).or_default().push((id.clone(), indexed.stamp));
             }
+        }
+        for (file, indexed) in changed().filter_map(|file| Some((file, record.indexed.get(&file.id)?))) {
             ids.entry(indexed.digest).or_default().push((file.id.clone(), indexed.stamp));
             // Another size shows another picture. Web servers tell it later.
-            if !has_moved && (file.stamp.modified == 0 || file.stamp.bytes == indexed.stamp.bytes) {
+            if !moved.contains(&file.id) && (file.stamp.modified == 0 || file.stamp.bytes == indexed.stamp.bytes) {
                 changes.unsure.insert(file.id.clone(), indexed.digest);
             }
         }

@@ -74,7 +74,7 @@ pub(crate) struct Listing {
     pub(crate) left_out: LeftOut,
     /// Prefixes of ids of which nothing is certain: those of folders that could not be read, and of broken links.
     pub(crate) unsure: Vec<String>,
-    /// Ids of files that are there, but are not indexed although no flag leaves them out.
+    /// Ids of files and folders that are there, but are not indexed although no flag leaves them out.
     pub(crate) others: Vec<String>,
     /// Files that may be pictures: their names do not tell, and they cannot be opened.
     pub(crate) unopened: Vec<PictureFile>,
@@ -236,9 +236,10 @@ impl<'a> FolderWalk<'a> {
         }
     }
 
-    /// See [`Listing::empty_folders`]. Other files do not count: a mount point may have a `.DS_Store` or a note.
+    /// See [`Listing::empty_folders`]. Other files do not count: a mount point may have a `.DS_Store`, a note, or an
+    /// empty `folder.jpg`.
     fn empty_folders(&self) -> Vec<String> {
-        let files = self.listing.files.iter().chain(&self.listing.films);
+        let files = self.listing.files.iter().chain(&self.listing.films).filter(|file| file.stamp.bytes > 0);
         let filled: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
         let is_empty = |folder: &&PathBuf| !folder.as_os_str().is_empty() && !filled.contains(folder.as_path());
         self.folders.iter().filter(is_empty).map(|folder| format!("{}/", self.id(folder))).collect()
@@ -252,6 +253,10 @@ impl<'a> FolderWalk<'a> {
             && let Some(why) = self.selection.exclude.reason(relative, path, is_folder)
         {
             self.listing.left_out.add(why, &relative.to_string_lossy());
+            // The user may have indexed it by its name.
+            if why != LeftOutReason::Excluded {
+                self.listing.others.push(self.id(relative));
+            }
             return false;
         }
         if kind.is_dir() {

@@ -10,7 +10,7 @@ use super::left_out::LeftOutReason;
 use super::origin::Origin;
 use super::picture_file::{FileSelection, Listing, PictureFile, Stamp, list_files, list_selected, real_parent};
 use super::web::WebClient;
-use crate::backup::{BackupLocation, Purpose, Store, is_bucket};
+use crate::backup::{BackupLocation, Purpose, Store, is_bucket, other_endpoint};
 use crate::exit::{CliError, blocking};
 use crate::http_client::without_password;
 
@@ -19,7 +19,7 @@ pub(crate) enum Source {
     Folder(PathBuf),
     Files(Vec<PathBuf>),
     Bucket(BackupLocation),
-    /// URLs, and the file that lists them.
+    /// URLs, and the real path of the file that lists them.
     Urls(Vec<String>, Option<PathBuf>),
 }
 
@@ -29,7 +29,9 @@ impl Source {
         if let Some(list) = list {
             let text = std::fs::read_to_string(list).map_err(CliError::reading(list))?;
             let urls = parse_urls(&text).map_err(|why| CliError::Usage(format!("{}: {why}", list.display())))?;
-            return Ok(Self::Urls(urls, Some(list.to_owned())));
+            // All lists that come through a pipe have one name, so it does not tell whose images are whose.
+            let file = list.canonicalize().ok().filter(|file| file.is_file() && !file.starts_with("/dev/fd"));
+            return Ok(Self::Urls(urls, file));
         }
         let urls: Vec<String> = paths.iter().filter(|path| is_url(path)).map(|p| p.display().to_string()).collect();
         match paths {
@@ -77,8 +79,12 @@ impl Source {
                 let first = folders.next()?;
                 folders.all(|other| other == first).then_some(first)
             }
-            Self::Bucket(url) => Some(url.to_string().into()),
-            Self::Urls(_, Some(list)) => Some(real(list)),
+            // Two servers may each have a bucket of this name.
+            Self::Bucket(url) => Some(match other_endpoint() {
+                Some(server) => url.to_string().replacen("s3:/", &server, 1).into(),
+                None => url.to_string().into(),
+            }),
+            Self::Urls(_, Some(list)) => Some(list.clone()),
             Self::Urls(_, None) => Some("https://".into()),
         }
     }
@@ -203,7 +209,7 @@ mod tests {
     #[test]
     fn buckets_and_urls_are_recognised() {
         let bucket = of(&["s3://photos/2024/".into()]).unwrap();
-        assert_eq!(bucket.folder(), Some("s3://photos/2024".into()));
+        assert!(bucket.folder().unwrap().ends_with("photos/2024"));
         assert!(matches!(of(&["s3://x".into()]), Err(CliError::Usage(_))));
         assert!(of(&["gs://photos".into()]).is_err_and(|e| e.to_string().contains("only s3://")));
         let urls = ["https://a/b.jpg", "http://a/c.jpg", "https://a/b.jpg"];

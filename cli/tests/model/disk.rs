@@ -82,11 +82,11 @@ impl Folder {
         self.usb = Usb::Forbidden;
     }
 
-    /// Leaves a mount point with the file `litter`.
+    /// Leaves a mount point with the empty file `litter`.
     pub(super) fn unplug_usb(&mut self, litter: &str) {
         let mount_point = self.path.with_extension("mount-point");
         fs::create_dir_all(mount_point.join(litter).parent().unwrap()).unwrap();
-        fs::write(mount_point.join(litter), "not mounted").unwrap();
+        fs::write(mount_point.join(litter), "").unwrap();
         self.swap_usb();
         self.usb = Usb::Unplugged;
     }

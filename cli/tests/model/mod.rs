@@ -17,7 +17,7 @@ use rules::History;
 const NAMES: [&str; 10] =
     ["1.jpg", "2.jpg", "3.jpg", "4.jpg", "5.jpg", "scan", "copy", "usb/1.jpg", "usb/2.jpg", "usb/x"];
 /// What a mount point may have while its disk is missing.
-const LITTER: [&str; 3] = [".DS_Store", "not mounted.txt", "2024/Thumbs.db"];
+const LITTER: [&str; 4] = [".DS_Store", "not mounted.txt", "2024/Thumbs.db", "folder.jpg"];
 const COLLECTIONS: [&str; 2] = ["one", "two"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

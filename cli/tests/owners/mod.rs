@@ -60,6 +60,48 @@ async fn another_machine_replaces_edited_pictures_only_with_a_flag() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bucket_of_the_same_name_on_another_server_is_another_folder() {
+    let (place, old, new) = (Place::new().await, Web::start().await, Web::start().await);
+    for name in ["a.jpg", "b.jpg"] {
+        old.put(&format!("photos/2024/{name}"), name);
+    }
+    index_bucket(&place, &old).await;
+    new.put("photos/2024/a.jpg", "another picture");
+    let refusal = async || text(&finished(bucket_command(&place, &new, &["--prune"])).await.stderr);
+    assert!(refusal().await.contains("Nothing was sent") && place.ids().len() == 2);
+    let report = index_bucket_with(&place, &new, &["--moved-from", &old.url("photos/2024")]).await;
+    assert_eq!(some(&report, &["replaced", "gone"]), json!([1, ["b.jpg"]]), "{report}");
+
+    new.truncate_lists();
+    let why = refusal().await;
+    assert!(why.contains("incomplete") && place.ids().len() == 2, "{why}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_from_a_pipe_deletes_nothing() {
+    let place = Place::new().await;
+    let mut command = place.omma(&["index", "--urls", "/dev/stdin", "--prune"]);
+    command.stdin(Stdio::piped());
+    let output = finished(command).await;
+    assert!(output.status.code() == Some(2) && text(&output.stderr).contains("pipe"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hidden_pictures_that_were_indexed_by_name_stay_while_they_exist() {
+    let place = Place::new().await;
+    place.folder("album/.drafts");
+    for name in ["a.jpg", "b.jpg", ".c.jpg", ".drafts/d.jpg"] {
+        place.write(name, name);
+    }
+    place.run(&["index", "album"]).await;
+    place.run(&["index", "album/.c.jpg", "album/.drafts/d.jpg"]).await;
+    assert_eq!((&place.run(&["index", "album", "--prune"]).await.0["deleted"], place.ids().len()), (&json!(0), 4));
+    place.remove(".c.jpg");
+    place.run(&["index", "album", "--prune", "--exclude", ".drafts"]).await;
+    assert_eq!(place.ids(), set(&["a.jpg", "b.jpg"]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_film_touches_only_its_own_frames() {
     let place = Place::new().await;
     let scenes = |path: &str, second: &str| {

@@ -1,5 +1,5 @@
-//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, renamed copies, and pictures that are
-//! encoded again.
+//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, renamed copies and films, and pictures
+//! that are encoded again.
 
 use super::*;
 
@@ -140,4 +140,34 @@ async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
     place.table("id,price\ne.jpg,10\nf.jpg,99\n");
     place.index_with_table(&["--prune"]).await;
     assert_eq!((prices(third).await, place.ids().len()), ([json!(10), json!(99)], 2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_attributes_of_a_film_follow_it_when_it_is_edited_or_renamed() {
+    let place = Place::new().await;
+    let write = |colours: &[&str]| {
+        let scenes: String =
+            colours.iter().map(|colour| format!("color={colour}:s=64x64:r=5:d=2[{colour}];")).collect();
+        let source = format!("{scenes}[{}]concat=n={}", colours.join("]["), colours.len());
+        folders::film(&place.disk.path().join("album/a.mp4"), &[&source, "-c:v", "mpeg4"])
+    };
+    let owned_by_ada = async || {
+        let mut ids = Vec::new();
+        for id in place.ids() {
+            ids.extend((place.attribute(&id, "owner").await == "Ada").then_some(id));
+        }
+        ids
+    };
+    if !write(&["red", "blue"]) {
+        return println!("SKIPPED: ffmpeg is not installed");
+    }
+    place.table("id,owner\na.mp4,Ada\n");
+    place.index_with_table(&[]).await;
+    assert!(write(&["red", "blue", "white"]));
+    place.run(&["index", "album"]).await;
+    assert_eq!(owned_by_ada().await, ["a.mp4#t=0.0", "a.mp4#t=2.0", "a.mp4#t=4.0"]);
+    place.rename("album/a.mp4", "album/b.mp4");
+    assert!(write(&["black", "yellow"]));
+    place.run(&["index", "album"]).await;
+    assert_eq!(owned_by_ada().await, ["b.mp4#t=0.0", "b.mp4#t=2.0", "b.mp4#t=4.0"]);
 }

@@ -14,6 +14,8 @@ struct Files {
     files: BTreeMap<String, (Vec<u8>, u32)>,
     versions: u32,
     fetched: Vec<String>,
+    /// Lists say that they are incomplete.
+    truncates: bool,
 }
 
 /// The server. It ends with the test's runtime.
@@ -48,6 +50,10 @@ impl Web {
 
     pub(crate) fn delete(&self, path: &str) {
         self.files.lock().unwrap().files.remove(path);
+    }
+
+    pub(crate) fn truncate_lists(&self) {
+        self.files.lock().unwrap().truncates = true;
     }
 
     /// Paths that were fetched since the last call, in order of their names.
@@ -101,7 +107,7 @@ fn file(files: &mut Files, path: String, request: &str) -> Vec<u8> {
 
 fn list(files: &Files, bucket: &str, query: &str) -> Vec<u8> {
     let prefix = query.split('&').find_map(|part| part.strip_prefix("prefix=")).unwrap_or_default().replace("%2F", "/");
-    let mut text = "<ListBucketResult>".to_owned();
+    let mut text = format!("<ListBucketResult><IsTruncated>{}</IsTruncated>", files.truncates);
     for (path, (bytes, version)) in &files.files {
         let key = path.strip_prefix(&format!("{}/", bucket.trim_end_matches('/')));
         if let Some(key) = key.filter(|key| key.starts_with(&prefix)) {
