@@ -137,7 +137,7 @@ pub struct Limits {
     /// Most images per PutImages request.
     #[arg(long, value_name = "IMAGES", default_value_t = MAX_PUT_IMAGES, value_parser = within(1, MAX_PUT_IMAGES))]
     pub max_put_images: usize,
-    /// Most ids per request that gets or deletes images.
+    /// Most ids per request that gets or deletes images. `omma index` needs 250, and the default for `--prune`.
     #[arg(long, value_name = "IDS", default_value_t = MAX_IDS, value_parser = within(1, MAX_IDS))]
     pub max_ids: usize,
     /// Longest id of a new image, in bytes.

@@ -198,6 +198,7 @@ impl<'a> Job<'a> {
                 false => listing.leave_out_films(films, LeftOutReason::NoFfmpeg),
             }
         }
+        let former = FormerIds::of(&self.record, &folder_content, &[listing.all(), listing.unopened].concat());
         let settings = Settings {
             given: &given,
             replace_attributes: self.args.replace_attributes,
@@ -207,11 +208,7 @@ impl<'a> Job<'a> {
             record: &self.record,
             trust,
             origin: &self.origin,
-            former: &FormerIds::of(
-                &self.record,
-                &folder_content,
-                &[listing.files.as_slice(), &listing.films, &listing.unopened].concat(),
-            ),
+            former: &former,
             ffmpeg: ffmpeg.unwrap_or_default(),
         };
         let listed = (inputs.files.len() + listing.failures.len() + listing.unreadable.len()) as u64;
@@ -229,6 +226,7 @@ impl<'a> Job<'a> {
         (tally.odd_values, tally.unmatched) = (std::mem::take(&mut self.table.odd), unmatched);
         self.has_conflicts |= !tally.conflicts.is_empty();
         tally.deleted = self.args.prune.map(|_| 0);
+        self.record.mark_leftovers(former.passed_on(&tally.indexed));
         let cleaned = self.finish(&mut tally, &mut folder_content, trust, has_all, stop).await;
         tally.took = self.begun.elapsed();
         (tally, cleaned)
@@ -245,7 +243,7 @@ impl<'a> Job<'a> {
         stop: &Shutdown,
     ) -> Result<(), CliError> {
         let is_unchanged = trust == RecordTrust::Stored && tally.indexed.is_empty() && tally.unanswered.is_empty();
-        let recorded = self.record.indexed.len();
+        let recorded = self.record.counts();
         self.record.take(tally);
         let (interrupted, whole) = (tally.interrupted, self.source.is_whole());
         let complete = tally.broken.is_none() && !interrupted;
@@ -254,7 +252,7 @@ impl<'a> Job<'a> {
             () = stop.clone().begun(), if interrupted || (complete && whole) => Err(CliError::Interrupted),
             else => Ok(()),
         };
-        if is_unchanged && self.record.indexed.len() == recorded && tally.deleted.unwrap_or(0) == 0 {
+        if is_unchanged && self.record.counts() == recorded && tally.deleted.unwrap_or(0) == 0 {
             return cleaned;
         }
         let is_unstored = folder_content.unstored(&self.record);

@@ -127,7 +127,8 @@ impl Feed<'_> {
             let is_new = !self.settings.record.has_digest(&file.id, digest.as_bytes());
             self.settings.former.see(&file.id, digest, is_new);
         }
-        let former: Vec<_> = batch.iter().map(|new| self.settings.former.find(&new.digest, &new.file)).collect();
+        let find = |new: &HashedFile| self.settings.former.find(self.settings.record, &new.digest, &new.file);
+        let former: Vec<_> = batch.iter().map(find).collect();
         let old_ids: Vec<String> = former.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
         let asking = async move {
             let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
@@ -263,7 +264,7 @@ impl Feed<'_> {
         match (record.digest(&file), trust) {
             (_, RecordTrust::Nothing) => self.read(file, None).await,
             (None, _) => {
-                let before = record.indexed.get(&file.id).filter(|before| !before.is_recent).cloned();
+                let before = record.indexed.get(&file.id).filter(|before| before.is_reliable()).cloned();
                 self.read(file, before).await
             }
             (Some(_), RecordTrust::Stored) if !given.contains_key(&file.id) => {

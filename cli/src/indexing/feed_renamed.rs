@@ -29,10 +29,12 @@ impl Feed<'_> {
         stored: &HashMap<String, Image>,
     ) -> Result<Result<Option<Attributes>, AmbiguousRename>, ClientError> {
         let id = &hashed.file.id;
-        if self.replaces(id) || stored.get(id).is_some_and(|image| image.content_digest == hashed.digest.as_bytes()) {
+        let is_stored = stored.get(id).is_some_and(|image| image.content_digest == hashed.digest.as_bytes());
+        if self.replaces(id) || (is_stored && !self.settings.record.is_leftover(id)) {
             return Ok(Ok(None));
         }
         Ok(match self.former_attributes(hashed, former, stored) {
+            Ok(None) if is_stored => Ok(None),
             Ok(None) if !stored.contains_key(id) => Ok(Some(hashed.of_film.clone())),
             Ok(None) => Ok(self.has_moved(hashed, stored).await?.then(Attributes::new)),
             found => found,
@@ -52,7 +54,7 @@ impl Feed<'_> {
         let images = images.filter(|(_, image)| image.content_digest == hashed.digest.as_bytes());
         let all = replaced.iter().map(|(stamp, image)| (*stamp, image)).chain(images);
         let latest: BTreeMap<_, _> = all.map(|(stamp, image)| (&image.id, (stamp, image))).collect();
-        let copies = most_alike(&hashed.file, latest.into_values(), |(stamp, image)| (&image.id, *stamp));
+        let copies = most_alike(record, &hashed.file, latest.into_values(), |(stamp, image)| (&image.id, *stamp));
         // A copy without attributes has nothing to lose.
         let mut images = copies.iter().map(|(_, image)| *image).filter(|image| !image.attributes.is_empty());
         let Some(first) = images.next() else { return Ok((!copies.is_empty()).then(Attributes::new)) };

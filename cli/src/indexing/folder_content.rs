@@ -77,9 +77,14 @@ impl FolderContent {
         self.ids.contains(id) || self.ids.contains(file_of(id))
     }
 
+    /// Whether the file of this id would be in the part of the folder that was listed.
+    pub(super) fn covers(&self, id: &str) -> bool {
+        id.starts_with(&self.scope)
+    }
+
     /// Whether the file of this id is certainly not where it was.
     pub(super) fn lacks(&self, id: &str) -> bool {
-        let is_unsure = !id.starts_with(&self.scope)
+        let is_unsure = !self.covers(id)
             || self.others.contains(file_of(id))
             || id.match_indices('/').any(|(at, _)| self.others.contains(&id[..at]))
             || self.unsure.iter().any(|start| id.starts_with(start))

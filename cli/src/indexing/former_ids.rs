@@ -6,15 +6,16 @@ use std::collections::{HashMap, HashSet};
 use parking_lot::Mutex;
 
 use super::folder_content::FolderContent;
-use super::ids::frame_of;
+use super::ids::file_of;
 use super::index_record::IndexRecord;
+use super::indexed_file::IndexedFile;
 use super::picture_file::{PictureFile, Stamp};
 
 /// Ids whose files are gone or have another picture now.
 #[derive(Debug, Default)]
 pub(crate) struct FormerIds {
-    /// With the stamps that their files had, by the digest of the picture that they had.
-    ids: HashMap<blake3::Hash, Vec<(String, Stamp)>>,
+    /// By the digest of the picture that they had.
+    ids: HashMap<blake3::Hash, Vec<String>>,
     /// Ids whose picture is now in another file: what has their file name now is another picture, not a new version.
     moved: HashSet<String>,
     changes: Mutex<Changes>,
@@ -31,43 +32,46 @@ struct Changes {
 impl FormerIds {
     /// `files`: all pictures and films of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
-        let (mut ids, mut changes) = (HashMap::<_, Vec<_>>::new(), Changes::default());
-        for (id, indexed) in record.indexed.iter().filter(|(id, _)| folder_content.lacks(id)) {
-            ids.entry(indexed.digest).or_default().push((id.clone(), indexed.stamp));
-        }
-        let changed = || files.iter().filter(|file| record.digest(file).is_none());
+        let is_there_since = |file: &&PictureFile| record.stamp(&file.id) != Some(file.stamp);
         let mut by_stamp = HashMap::<_, Vec<&str>>::new();
-        let is_there_since = |file: &PictureFile| record.stamp(&file.id) != Some(file.stamp);
-        for file in changed().filter(|file| file.stamp.modified != 0 && is_there_since(file)) {
+        for file in files.iter().filter(is_there_since).filter(|file| file.stamp.modified != 0) {
             by_stamp.entry((file.stamp.bytes, file.stamp.modified)).or_default().push(&file.id);
         }
-        let has_moved = |file: &&PictureFile| {
-            let same = record.stamp(&file.id).and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
-            // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
-            same.into_iter().flatten().any(|other| !other.starts_with(&file.id))
+        // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
+        let is_elsewhere = |id: &str| {
+            let same = record.stamp(id).and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
+            same.into_iter().flatten().any(|other| !other.starts_with(id))
         };
-        let is_changed = |file: &&PictureFile| record.indexed.contains_key(&file.id) || is_there_since(file);
-        let mut moved: HashSet<_> =
-            changed().filter(is_changed).filter(has_moved).map(|file| file.id.clone()).collect();
+        let changed = files.iter().filter(|file| record.digest(file).is_none() && !record.has_film(file));
+        let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
+        let mut former = Self::default();
         for (id, indexed) in &record.indexed {
-            if frame_of(id).is_some_and(|(film, _)| moved.contains(film)) {
-                moved.insert(id.clone());
-                ids.entry(indexed.digest).or_default().push((id.clone(), indexed.stamp));
+            let (file, now) = (file_of(id), changed.get(id.as_str()));
+            let is_replaced = changed.get(file).is_some_and(|now| *now != indexed.stamp);
+            let has_moved = indexed.is_leftover || (is_replaced && is_elsewhere(file));
+            if has_moved {
+                former.moved.extend([id.clone(), file.to_owned()]);
+            } else if now.is_some_and(|now| now.modified == 0 || now.bytes == indexed.stamp.bytes) {
+                // Only another size would show another picture. Web servers tell it later.
+                former.changes.get_mut().unsure.insert(id.clone(), indexed.digest);
+            }
+            let is_gone = if folder_content.covers(id) { folder_content.lacks(id) } else { is_elsewhere(file) };
+            if has_moved || is_gone || now.is_some() {
+                former.ids.entry(indexed.digest).or_default().push(id.clone());
             }
         }
-        for (file, indexed) in changed().filter_map(|file| Some((file, record.indexed.get(&file.id)?))) {
-            ids.entry(indexed.digest).or_default().push((file.id.clone(), indexed.stamp));
-            // Another size shows another picture. Web servers tell it later.
-            if !moved.contains(&file.id) && (file.stamp.modified == 0 || file.stamp.bytes == indexed.stamp.bytes) {
-                changes.unsure.insert(file.id.clone(), indexed.digest);
-            }
-        }
-        Self { ids, moved, changes: Mutex::new(changes) }
+        former
     }
 
     /// Whether the picture that had this id is now in another file. A file that was moved keeps its size and time.
     pub(super) fn has_moved(&self, id: &str) -> bool {
         self.moved.contains(id)
+    }
+
+    /// The ids whose pictures have moved, and are among those that a run has `stored`.
+    pub(crate) fn passed_on(&self, stored: &[(String, IndexedFile)]) -> impl Iterator<Item = &String> {
+        let digests: HashSet<_> = stored.iter().map(|(_, file)| file.digest).collect();
+        digests.into_iter().filter_map(|digest| self.ids.get(&digest)).flatten().filter(|id| self.has_moved(id))
     }
 
     /// Whether the picture that had this id, with this digest, was seen in a new file. It was moved or copied: in a
@@ -90,17 +94,19 @@ impl FormerIds {
     }
 
     /// The ids that the picture of `file` most likely had before.
-    pub(super) fn find(&self, digest: &blake3::Hash, file: &PictureFile) -> Vec<String> {
-        let ids = self.ids.get(digest).filter(|ids| ids.iter().all(|(old, _)| *old != file.id));
-        let changes = self.changes.lock();
-        let ids = ids.into_iter().flatten().filter(|(old, _)| !changes.unsure.contains_key(old));
-        most_alike(file, ids, |(old, stamp)| (old, *stamp)).into_iter().map(|(old, _)| old.clone()).collect()
+    pub(super) fn find(&self, record: &IndexRecord, digest: &blake3::Hash, file: &PictureFile) -> Vec<String> {
+        let has_stayed = record.has_digest(&file.id, digest.as_bytes()) && !record.is_leftover(&file.id);
+        let (ids, changes) = (self.ids.get(digest).filter(|_| !has_stayed), self.changes.lock());
+        let ids = ids.into_iter().flatten().filter(|old| !changes.unsure.contains_key(*old));
+        let copies = most_alike(record, file, ids, |old| (old, record.stamp(old).unwrap_or_default()));
+        copies.into_iter().cloned().collect()
     }
 }
 
 /// Of copies of one picture, those that `file` most likely was: a renamed file keeps its time, and often the end of its
 /// path. `describe` returns the id and the stamp of a copy.
 pub(super) fn most_alike<T>(
+    record: &IndexRecord,
     file: &PictureFile,
     copies: impl Iterator<Item = T>,
     describe: impl Fn(&T) -> (&str, Stamp),
@@ -108,7 +114,7 @@ pub(super) fn most_alike<T>(
     let likeness = |copy: &T| {
         let (id, stamp) = describe(copy);
         let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
-        (stamp == file.stamp, parts.take_while(|(old, new)| old == new).count())
+        (stamp == file.stamp, !record.is_leftover(id), parts.take_while(|(old, new)| old == new).count())
     };
     let mut copies: Vec<T> = copies.collect();
     let best = copies.iter().map(likeness).max();
@@ -119,29 +125,36 @@ pub(super) fn most_alike<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::indexing::indexed_file::IndexedFile;
 
     fn file(id: &str, modified: u64) -> PictureFile {
         PictureFile { id: id.into(), stamp: Stamp { bytes: 5, modified }, ..PictureFile::default() }
     }
 
+    /// A record whose files all have the picture "1".
+    fn record(files: &[PictureFile]) -> IndexRecord {
+        let mut record = IndexRecord::default();
+        record
+            .indexed
+            .extend(files.iter().map(|file| (file.id.clone(), IndexedFile::new(file.stamp, blake3::hash(b"1")))));
+        record
+    }
+
     #[test]
     fn copies_are_told_apart_by_their_times_and_paths() {
-        let digest = blake3::hash(b"1");
-        let copies = [file("cats/a.jpg", 7), file("dog/a.jpg", 8)].map(|file| (file.id, file.stamp));
-        let ids = FormerIds { ids: [(digest, copies.into())].into(), ..FormerIds::default() };
-        assert_eq!(ids.find(&digest, &file("archive/dog/a.jpg", 9)), ["dog/a.jpg"]);
-        assert_eq!(ids.find(&digest, &file("archive/dog/a.jpg", 7)), ["cats/a.jpg"]);
-        assert_eq!(ids.find(&digest, &file("dogs/a.jpg", 9)), ["cats/a.jpg", "dog/a.jpg"]);
-        assert!(ids.find(&blake3::hash(b"2"), &file("b.png", 7)).is_empty());
-        assert!(ids.find(&digest, &file("cats/a.jpg", 9)).is_empty(), "it has not moved");
+        let (record, digest) = (record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]), blake3::hash(b"1"));
+        let ids = FormerIds::of(&record, &FolderContent::default(), &[]);
+        let find = |id, modified| ids.find(&record, &digest, &file(id, modified));
+        assert_eq!(find("archive/dog/a.jpg", 9), ["dog/a.jpg"]);
+        assert_eq!(find("archive/dog/a.jpg", 7), ["cats/a.jpg"]);
+        assert_eq!(find("dogs/a.jpg", 9).len(), 2);
+        assert!(find("cats/a.jpg", 9).is_empty(), "it has not moved");
+        assert!(ids.find(&record, &blake3::hash(b"2"), &file("b.png", 7)).is_empty());
     }
 
     #[test]
     fn a_picture_that_has_moved_leaves_nothing_behind() {
         let has_moved = |now: &[(&str, u64)]| {
-            let mut record = IndexRecord::default();
-            record.indexed.insert("a.jpg".into(), IndexedFile::new(file("a.jpg", 7).stamp, blake3::hash(b"1")));
+            let record = record(&[file("a.jpg", 7)]);
             let files: Vec<_> = now.iter().map(|(id, modified)| file(id, *modified)).collect();
             FormerIds::of(&record, &FolderContent::default(), &files).has_moved("a.jpg")
         };
@@ -162,13 +175,12 @@ mod tests {
     #[test]
     fn a_file_that_may_still_have_its_picture_was_not_renamed() {
         let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
-        let changes = Changes { unsure: [("a.jpg".to_owned(), old)].into(), ..Changes::default() };
-        let ids = [(old, vec![("a.jpg".to_owned(), Stamp::default())])].into();
-        let ids = FormerIds { ids, changes: Mutex::new(changes), ..FormerIds::default() };
+        let record = record(&[file("a.jpg", 7)]);
+        let ids = FormerIds::of(&record, &FolderContent::default(), &[file("a.jpg", 8)]);
         ids.see("a.jpg", &old, false);
-        assert!(ids.find(&old, &file("copy.jpg", 7)).is_empty());
+        assert!(ids.find(&record, &old, &file("copy.jpg", 7)).is_empty());
         ids.see("a.jpg", &new, true);
-        assert_eq!(ids.find(&old, &file("b.jpg", 7)), ["a.jpg"]);
+        assert_eq!(ids.find(&record, &old, &file("b.jpg", 7)), ["a.jpg"]);
 
         assert!(!ids.has_copy("a.jpg", old.as_bytes()));
         ids.see("old/a.jpg", &old, true);

@@ -111,7 +111,7 @@ impl IndexRecord {
     pub(super) fn frames(&self) -> FramesByFilm {
         let mut frames = FramesByFilm::new();
         for (id, indexed) in &self.indexed {
-            if let Some((film, _)) = frame_of(id).filter(|_| !indexed.is_recent)
+            if let Some((film, _)) = frame_of(id).filter(|_| indexed.is_reliable())
                 && self.films.get(film).is_some_and(|(stamp, _)| *stamp == indexed.stamp)
             {
                 frames.entry(film.to_owned()).or_default().push((id.clone(), indexed.digest));
@@ -134,7 +134,7 @@ impl IndexRecord {
     /// Digest of a file, if the file has not changed since it was recorded.
     pub(super) fn digest(&self, file: &PictureFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
-        (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && !indexed.is_recent).then_some(indexed.digest)
+        (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && indexed.is_reliable()).then_some(indexed.digest)
     }
 
     /// Whether this folder once had this picture under this id.
@@ -145,6 +145,23 @@ impl IndexRecord {
     /// Whether an image has expired, as far as is known.
     pub(super) fn has_expired(&self, id: &str) -> bool {
         !self.expiry_attribute.is_empty() && self.indexed.get(id).is_some_and(|file| file.is_expired)
+    }
+
+    /// Whether the picture of this id has gone to another one.
+    pub(super) fn is_leftover(&self, id: &str) -> bool {
+        self.indexed.get(id).is_some_and(|file| file.is_leftover)
+    }
+
+    /// Notes that the pictures of these ids have gone to other ones.
+    pub(crate) fn mark_leftovers<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
+        for id in ids {
+            self.indexed.entry(id.clone()).and_modify(|file| file.is_leftover = true);
+        }
+    }
+
+    /// The numbers of files, and of leftovers among them. A run that stores nothing changes no more than these.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        (self.indexed.len(), self.indexed.values().filter(|file| file.is_leftover).count())
     }
 
     /// Takes over what a run has found out.

@@ -84,6 +84,7 @@ pub(crate) async fn find(
         } else {
             None
         };
+        record.mark_leftovers((there.contains(&digest) && !is_unstored(stamp)).then_some(&id));
         match doubt {
             _ if !own.contains(&id) => {
                 record.lose(&id);

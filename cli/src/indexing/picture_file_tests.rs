@@ -52,9 +52,9 @@ fn linked_folders_are_followed_once_and_loops_end() {
     use std::os::unix::fs::symlink;
     let disk = tempfile::tempdir().unwrap();
     let (pictures, other) = (disk.path().join("pictures"), disk.path().join("other"));
-    write(&pictures, "z/a.jpg", b"");
-    write(&other, "sub/b.jpg", b"");
-    write(&other, "single.jpg", b"");
+    write(&pictures, "z/a.jpg", b"x");
+    write(&other, "sub/b.jpg", b"x");
+    write(&other, "single.jpg", b"x");
     let link = |to: &Path, at: &str| symlink(to, pictures.join(at)).unwrap();
     link(&other, "m");
     link(&other.join("sub"), "n");

@@ -171,3 +171,27 @@ async fn the_attributes_of_a_film_follow_it_when_it_is_edited_or_renamed() {
     place.run(&["index", "album"]).await;
     assert_eq!(owned_by_ada().await, ["b.mp4#t=0.0", "b.mp4#t=2.0", "b.mp4#t=4.0"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_name_that_was_not_pruned_keeps_nothing_of_its_picture() {
+    let place = Place::new().await;
+    place.folder("album/sub");
+    for name in ["a.jpg", "other.jpg", "sub/other.jpg"] {
+        place.write(name, name);
+    }
+    let set_price = async |id: &str, price: i64| {
+        place.table(&format!("id,price\n{id},{price}\n"));
+        place.index_with_table(&[]).await;
+    };
+    set_price("a.jpg", 0).await;
+    let moves = [("a.jpg", "b.jpg", ""), ("b.jpg", "c.jpg", ""), ("c.jpg", "a.jpg", ""), ("a.jpg", "sub/d.jpg", "sub")];
+    for (price, (from, to, indexed)) in (0..).zip(moves) {
+        place.rename(&format!("album/{from}"), &format!("album/{to}"));
+        place.run(&["index", &format!("album/{indexed}")]).await;
+        assert_eq!(place.attribute(to, "price").await, price, "{from} to {to}");
+        set_price(to, price + 1).await;
+    }
+    place.write("a.jpg", "a new picture");
+    assert_eq!(place.run(&["index", "album", "--prune"]).await.0["replaced"], 1);
+    assert_eq!(place.attribute("a.jpg", "price").await, Value::Null);
+}
