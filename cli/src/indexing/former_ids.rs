@@ -6,8 +6,10 @@ use std::collections::{HashMap, HashSet};
 use parking_lot::Mutex;
 
 use super::folder_content::FolderContent;
+use super::ids::file_of;
 use super::index_record::IndexRecord;
-use super::picture_file::PictureFile;
+use super::indexed_file::IndexedFile;
+use super::picture_file::{PictureFile, Stamp};
 
 /// Ids whose files are gone or have another picture now.
 #[derive(Debug, Default)]
@@ -28,39 +30,48 @@ struct Changes {
 }
 
 impl FormerIds {
-    /// `files`: all files of the folder. `record`: what earlier runs have indexed.
+    /// `files`: all pictures and films of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
-        let (mut ids, mut changes) = (HashMap::<_, Vec<String>>::new(), Changes::default());
-        for (id, indexed) in record.indexed.iter().filter(|(id, _)| folder_content.lacks(id)) {
-            ids.entry(indexed.digest).or_default().push(id.clone());
-        }
-        let changed = || files.iter().filter(|file| record.digest(file).is_none());
+        let is_there_since = |file: &&PictureFile| record.stamp(&file.id) != Some(file.stamp);
         let mut by_stamp = HashMap::<_, Vec<&str>>::new();
-        let is_there_since =
-            |file: &PictureFile| record.indexed.get(&file.id).is_none_or(|old| old.stamp != file.stamp);
-        for file in changed().filter(|file| file.stamp.modified != 0 && is_there_since(file)) {
+        for file in files.iter().filter(is_there_since).filter(|file| file.stamp.modified != 0) {
             by_stamp.entry((file.stamp.bytes, file.stamp.modified)).or_default().push(&file.id);
         }
-        let mut moved = HashSet::new();
-        for (file, indexed) in changed().filter_map(|file| Some((file, record.indexed.get(&file.id)?))) {
-            let same = by_stamp.get(&(indexed.stamp.bytes, indexed.stamp.modified));
-            // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
-            let has_moved = same.into_iter().flatten().any(|other| !other.starts_with(&file.id));
+        // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
+        let is_elsewhere = |id: &str| {
+            let same = record.stamp(id).and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
+            same.into_iter().flatten().any(|other| !other.starts_with(id))
+        };
+        let changed = files.iter().filter(|file| record.digest(file).is_none() && !record.has_film(file));
+        let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
+        let mut former = Self::default();
+        for (id, indexed) in &record.indexed {
+            let (file, now) = (file_of(id), changed.get(id.as_str()));
+            let is_replaced = changed.get(file).is_some_and(|now| *now != indexed.stamp);
+            let has_moved = indexed.is_leftover || (is_replaced && is_elsewhere(file));
             if has_moved {
-                moved.insert(file.id.clone());
+                former.moved.extend([id.clone(), file.to_owned()]);
+            } else if now.is_some_and(|now| now.modified == 0 || now.bytes == indexed.stamp.bytes) {
+                // Only another size would show another picture. Web servers tell it later.
+                former.changes.get_mut().unsure.insert(id.clone(), indexed.digest);
             }
-            ids.entry(indexed.digest).or_default().push(file.id.clone());
-            // Another size shows another picture. Web servers tell it later.
-            if !has_moved && (file.stamp.modified == 0 || file.stamp.bytes == indexed.stamp.bytes) {
-                changes.unsure.insert(file.id.clone(), indexed.digest);
+            let is_gone = if folder_content.covers(id) { folder_content.lacks(id) } else { is_elsewhere(file) };
+            if has_moved || is_gone || now.is_some() {
+                former.ids.entry(indexed.digest).or_default().push(id.clone());
             }
         }
-        Self { ids, moved, changes: Mutex::new(changes) }
+        former
     }
 
     /// Whether the picture that had this id is now in another file. A file that was moved keeps its size and time.
     pub(super) fn has_moved(&self, id: &str) -> bool {
         self.moved.contains(id)
+    }
+
+    /// The ids whose pictures have moved, and are among those that a run has `stored`.
+    pub(crate) fn passed_on(&self, stored: &[(String, IndexedFile)]) -> impl Iterator<Item = &String> {
+        let digests: HashSet<_> = stored.iter().map(|(_, file)| file.digest).collect();
+        digests.into_iter().filter_map(|digest| self.ids.get(&digest)).flatten().filter(|id| self.has_moved(id))
     }
 
     /// Whether the picture that had this id, with this digest, was seen in a new file. It was moved or copied: in a
@@ -82,43 +93,68 @@ impl FormerIds {
         }
     }
 
-    /// The former id of the picture that is now `id`. Of several copies, the one whose path ended most alike.
-    pub(super) fn find(&self, digest: &blake3::Hash, id: &str) -> Option<String> {
-        let alike = |old: &str| old.bytes().rev().zip(id.bytes().rev()).take_while(|(a, b)| a == b).count();
-        let ids = self.ids.get(digest).filter(|ids| ids.iter().all(|old| old != id))?;
-        let changes = self.changes.lock();
-        let ids = ids.iter().filter(|old| !changes.unsure.contains_key(*old));
-        ids.max_by_key(|old| (alike(old), std::cmp::Reverse(old.as_str()))).cloned()
+    /// The ids that the picture of `file` most likely had before.
+    pub(super) fn find(&self, record: &IndexRecord, digest: &blake3::Hash, file: &PictureFile) -> Vec<String> {
+        let has_stayed = record.has_digest(&file.id, digest.as_bytes()) && !record.is_leftover(&file.id);
+        let (ids, changes) = (self.ids.get(digest).filter(|_| !has_stayed), self.changes.lock());
+        let ids = ids.into_iter().flatten().filter(|old| !changes.unsure.contains_key(*old));
+        let copies = most_alike(record, file, ids, |old| (old, record.stamp(old).unwrap_or_default()));
+        copies.into_iter().cloned().collect()
     }
+}
+
+/// Of copies of one picture, those that `file` most likely was: a renamed file keeps its time, and often the end of its
+/// path. `describe` returns the id and the stamp of a copy.
+pub(super) fn most_alike<T>(
+    record: &IndexRecord,
+    file: &PictureFile,
+    copies: impl Iterator<Item = T>,
+    describe: impl Fn(&T) -> (&str, Stamp),
+) -> Vec<T> {
+    let likeness = |copy: &T| {
+        let (id, stamp) = describe(copy);
+        let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
+        (stamp == file.stamp, !record.is_leftover(id), parts.take_while(|(old, new)| old == new).count())
+    };
+    let mut copies: Vec<T> = copies.collect();
+    let best = copies.iter().map(likeness).max();
+    copies.retain(|copy| Some(likeness(copy)) == best);
+    copies
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::indexing::Stamp;
-    use crate::indexing::indexed_file::IndexedFile;
+
+    fn file(id: &str, modified: u64) -> PictureFile {
+        PictureFile { id: id.into(), stamp: Stamp { bytes: 5, modified }, ..PictureFile::default() }
+    }
+
+    /// A record whose files all have the picture "1".
+    fn record(files: &[PictureFile]) -> IndexRecord {
+        let mut record = IndexRecord::default();
+        record
+            .indexed
+            .extend(files.iter().map(|file| (file.id.clone(), IndexedFile::new(file.stamp, blake3::hash(b"1")))));
+        record
+    }
 
     #[test]
-    fn copies_are_told_apart_by_their_paths() {
-        let digest = blake3::hash(b"1");
-        let ids = [(digest, vec!["2023/a.jpg".to_owned(), "2024/a.jpg".to_owned()])].into();
-        let ids = FormerIds { ids, ..FormerIds::default() };
-        assert_eq!(ids.find(&digest, "archive/2024/a.jpg").unwrap(), "2024/a.jpg");
-        assert_eq!(ids.find(&digest, "b.png").unwrap(), "2023/a.jpg");
-        assert_eq!(ids.find(&blake3::hash(b"2"), "b.png"), None);
-        assert_eq!(ids.find(&digest, "2023/a.jpg"), None, "it has not moved");
+    fn copies_are_told_apart_by_their_times_and_paths() {
+        let (record, digest) = (record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]), blake3::hash(b"1"));
+        let ids = FormerIds::of(&record, &FolderContent::default(), &[]);
+        let find = |id, modified| ids.find(&record, &digest, &file(id, modified));
+        assert_eq!(find("archive/dog/a.jpg", 9), ["dog/a.jpg"]);
+        assert_eq!(find("archive/dog/a.jpg", 7), ["cats/a.jpg"]);
+        assert_eq!(find("dogs/a.jpg", 9).len(), 2);
+        assert!(find("cats/a.jpg", 9).is_empty(), "it has not moved");
+        assert!(ids.find(&record, &blake3::hash(b"2"), &file("b.png", 7)).is_empty());
     }
 
     #[test]
     fn a_picture_that_has_moved_leaves_nothing_behind() {
-        let file = |id: &str, modified| PictureFile {
-            id: id.into(),
-            stamp: Stamp { bytes: 5, modified },
-            ..PictureFile::default()
-        };
         let has_moved = |now: &[(&str, u64)]| {
-            let mut record = IndexRecord::default();
-            record.indexed.insert("a.jpg".into(), IndexedFile::new(file("a.jpg", 7).stamp, blake3::hash(b"1")));
+            let record = record(&[file("a.jpg", 7)]);
             let files: Vec<_> = now.iter().map(|(id, modified)| file(id, *modified)).collect();
             FormerIds::of(&record, &FolderContent::default(), &files).has_moved("a.jpg")
         };
@@ -139,13 +175,12 @@ mod tests {
     #[test]
     fn a_file_that_may_still_have_its_picture_was_not_renamed() {
         let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
-        let changes = Changes { unsure: [("a.jpg".to_owned(), old)].into(), ..Changes::default() };
-        let ids = [(old, vec!["a.jpg".to_owned()])].into();
-        let ids = FormerIds { ids, changes: Mutex::new(changes), ..FormerIds::default() };
+        let record = record(&[file("a.jpg", 7)]);
+        let ids = FormerIds::of(&record, &FolderContent::default(), &[file("a.jpg", 8)]);
         ids.see("a.jpg", &old, false);
-        assert_eq!(ids.find(&old, "copy.jpg"), None);
+        assert!(ids.find(&record, &old, &file("copy.jpg", 7)).is_empty());
         ids.see("a.jpg", &new, true);
-        assert_eq!(ids.find(&old, "b.jpg").unwrap(), "a.jpg");
+        assert_eq!(ids.find(&record, &old, &file("b.jpg", 7)), ["a.jpg"]);
 
         assert!(!ids.has_copy("a.jpg", old.as_bytes()));
         ids.see("old/a.jpg", &old, true);

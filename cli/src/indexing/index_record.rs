@@ -111,7 +111,7 @@ impl IndexRecord {
     pub(super) fn frames(&self) -> FramesByFilm {
         let mut frames = FramesByFilm::new();
         for (id, indexed) in &self.indexed {
-            if let Some((film, _)) = frame_of(id).filter(|_| !indexed.is_recent)
+            if let Some((film, _)) = frame_of(id).filter(|_| indexed.is_reliable())
                 && self.films.get(film).is_some_and(|(stamp, _)| *stamp == indexed.stamp)
             {
                 frames.entry(film.to_owned()).or_default().push((id.clone(), indexed.digest));
@@ -134,7 +134,7 @@ impl IndexRecord {
     /// Digest of a file, if the file has not changed since it was recorded.
     pub(super) fn digest(&self, file: &PictureFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
-        (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && !indexed.is_recent).then_some(indexed.digest)
+        (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && indexed.is_reliable()).then_some(indexed.digest)
     }
 
     /// Whether this folder once had this picture under this id.
@@ -147,18 +147,38 @@ impl IndexRecord {
         !self.expiry_attribute.is_empty() && self.indexed.get(id).is_some_and(|file| file.is_expired)
     }
 
+    /// Whether the picture of this id has gone to another one.
+    pub(super) fn is_leftover(&self, id: &str) -> bool {
+        self.indexed.get(id).is_some_and(|file| file.is_leftover)
+    }
+
+    /// Notes that the pictures of these ids have gone to other ones.
+    pub(crate) fn mark_leftovers<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
+        for id in ids {
+            self.indexed.entry(id.clone()).and_modify(|file| file.is_leftover = true);
+        }
+    }
+
+    /// The numbers of files, and of leftovers among them. A run that stores nothing changes no more than these.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        (self.indexed.len(), self.indexed.values().filter(|file| file.is_leftover).count())
+    }
+
     /// Takes over what a run has found out.
     pub(crate) fn take(&mut self, tally: &mut Tally) {
         self.forget(tally.old_frames.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
         self.indexed.extend(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
         self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
+        let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
+        self.films.extend(decoded);
         // The next run tries them again, whatever their stamps say.
         for failure in &tally.failures {
             self.indexed.entry(failure.id.clone()).and_modify(|file| file.is_recent = true);
+            if let Some((film, _)) = frame_of(&failure.id) {
+                self.films.remove(film);
+            }
         }
-        let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
-        self.films.extend(decoded);
     }
 
     /// Takes over the files of the record that this folder had under another path, and deletes that record. Blocks.
@@ -176,10 +196,10 @@ impl IndexRecord {
         self.journal.retain_replaced(is_needed);
     }
 
-    /// Notes that both a file and its image are gone. If the file may return, it must still count as expired then.
-    pub(super) fn lose(&mut self, id: &String, may_return: bool) {
+    /// Notes that both a file and its image are gone. If the file returns, it must still count as expired.
+    pub(super) fn lose(&mut self, id: &String) {
         match self.indexed.get_mut(id) {
-            Some(file) if may_return && !self.expiry_attribute.is_empty() => file.is_expired = true,
+            Some(file) if !self.expiry_attribute.is_empty() => file.is_expired = true,
             _ => self.forget([id]),
         }
     }

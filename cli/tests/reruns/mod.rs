@@ -1,4 +1,5 @@
-//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, and pictures that are encoded again.
+//! `omma index` after earlier runs: a corrected table, a forgotten `--prefix`, renamed copies and films, and pictures
+//! that are encoded again.
 
 use super::*;
 
@@ -102,4 +103,95 @@ async fn stored_pictures_are_encoded_again_on_request() {
         assert_eq!((some(&report, &["unchanged", "reencoded"]), code), (expected, Some(0)), "{report}");
     }
     assert_eq!(place.attribute("a.jpg", "price").await, 5);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renamed_copies_of_a_picture_keep_their_own_attributes() {
+    let place = Place::new().await;
+    let set_time = |name: &str, seconds| {
+        let file = std::fs::File::options().append(true).open(place.disk.path().join("album").join(name)).unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+    };
+    let rename = |from: [&str; 2], to: [&str; 2]| {
+        (0..2).for_each(|n| place.rename(&format!("album/{}", from[n]), &format!("album/{}", to[n])));
+    };
+    let prices = async |[one, other]: [&str; 2]| {
+        let (got, _) = place.run(&["get", one, other]).await;
+        [0, 1].map(|n| got["images"][n]["attributes"]["price"].clone())
+    };
+    let [first, second, third] = [["a.jpg", "b.jpg"], ["d.jpg", "c.jpg"], ["e.jpg", "f.jpg"]];
+    for (name, seconds) in first.into_iter().zip(1..) {
+        place.write(name, "one picture");
+        set_time(name, seconds);
+    }
+    place.table("id,price\na.jpg,10\nb.jpg,99\n");
+    place.index_with_table(&[]).await;
+    rename(first, second);
+    assert_eq!(place.run(&["index", "album", "--prune"]).await.0["deleted"], 2);
+    assert_eq!(prices(second).await, [10, 99]);
+
+    // With one time, nothing tells them apart.
+    second.iter().for_each(|name| set_time(name, 3));
+    place.run(&["index", "album"]).await;
+    rename(second, third);
+    let (report, code) = place.run(&["index", "album", "--prune"]).await;
+    assert_eq!((some(&report, &["created", "deleted", "kept"]), code), (json!([0, 0, 2]), Some(1)), "{report}");
+    assert!(report["failed"][0]["reason"].as_str().unwrap().contains("c.jpg or d.jpg"), "{report}");
+    place.table("id,price\ne.jpg,10\nf.jpg,99\n");
+    place.index_with_table(&["--prune"]).await;
+    assert_eq!((prices(third).await, place.ids().len()), ([json!(10), json!(99)], 2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_attributes_of_a_film_follow_it_when_it_is_edited_or_renamed() {
+    let place = Place::new().await;
+    let write = |colours: &[&str]| {
+        let scenes: String =
+            colours.iter().map(|colour| format!("color={colour}:s=64x64:r=5:d=2[{colour}];")).collect();
+        let source = format!("{scenes}[{}]concat=n={}", colours.join("]["), colours.len());
+        folders::film(&place.disk.path().join("album/a.mp4"), &[&source, "-c:v", "mpeg4"])
+    };
+    let owned_by_ada = async || {
+        let mut ids = Vec::new();
+        for id in place.ids() {
+            ids.extend((place.attribute(&id, "owner").await == "Ada").then_some(id));
+        }
+        ids
+    };
+    if !write(&["red", "blue"]) {
+        return println!("SKIPPED: ffmpeg is not installed");
+    }
+    place.table("id,owner\na.mp4,Ada\n");
+    place.index_with_table(&[]).await;
+    assert!(write(&["red", "blue", "white"]));
+    place.run(&["index", "album"]).await;
+    assert_eq!(owned_by_ada().await, ["a.mp4#t=0.0", "a.mp4#t=2.0", "a.mp4#t=4.0"]);
+    place.rename("album/a.mp4", "album/b.mp4");
+    assert!(write(&["black", "yellow"]));
+    place.run(&["index", "album"]).await;
+    assert_eq!(owned_by_ada().await, ["b.mp4#t=0.0", "b.mp4#t=2.0", "b.mp4#t=4.0"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_name_that_was_not_pruned_keeps_nothing_of_its_picture() {
+    let place = Place::new().await;
+    place.folder("album/sub");
+    for name in ["a.jpg", "other.jpg", "sub/other.jpg"] {
+        place.write(name, name);
+    }
+    let set_price = async |id: &str, price: i64| {
+        place.table(&format!("id,price\n{id},{price}\n"));
+        place.index_with_table(&[]).await;
+    };
+    set_price("a.jpg", 0).await;
+    let moves = [("a.jpg", "b.jpg", ""), ("b.jpg", "c.jpg", ""), ("c.jpg", "a.jpg", ""), ("a.jpg", "sub/d.jpg", "sub")];
+    for (price, (from, to, indexed)) in (0..).zip(moves) {
+        place.rename(&format!("album/{from}"), &format!("album/{to}"));
+        place.run(&["index", &format!("album/{indexed}")]).await;
+        assert_eq!(place.attribute(to, "price").await, price, "{from} to {to}");
+        set_price(to, price + 1).await;
+    }
+    place.write("a.jpg", "a new picture");
+    assert_eq!(place.run(&["index", "album", "--prune"]).await.0["replaced"], 1);
+    assert_eq!(place.attribute("a.jpg", "price").await, Value::Null);
 }
