@@ -97,7 +97,7 @@ fn the_space_follows_the_tower_for_pictures_alone() {
     let info = |folder: &Path| start(folder, Int8).unwrap().info().clone();
     let original = info(&fixtures().join("siglip"));
     // Collections depend on it: it must be the same in every version.
-    assert_eq!(original.space_id, "omma-enc-SPACE");
+    assert_eq!(original.space_id, "omma-enc-56734a2f3aefbd40");
     let weights = changed("siglip", "model.safetensors", flip("vision_model.head.probe"));
     let settings = changed("siglip", "config.json", |bytes| {
         let mut config: Value = serde_json::from_slice(bytes).unwrap();
