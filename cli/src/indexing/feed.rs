@@ -197,6 +197,10 @@ impl Feed<'_> {
             }
         };
         let mut tally = self.tally.lock();
+        // Lookups do not show an image that has expired and is not deleted yet.
+        if image.is_none() && !self.settings.replace && self.settings.record.expiry_attribute.is_empty() {
+            tally.expected_new.insert(id.clone());
+        }
         if attributes.is_some() {
             tally.same_picture.extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
         } else if self.settings.reencode {

@@ -24,6 +24,7 @@ mod picture;
 mod picture_file;
 mod plan;
 pub(crate) mod record_folder;
+pub(crate) mod run_lock;
 pub(crate) mod source;
 mod tally;
 pub(crate) mod verify_stored;

@@ -26,11 +26,16 @@ pub(super) fn record_file(collection: &Collection, folder: &Path, prefix: &str) 
     Some(records_folder(collection)?.join(file_name(&key)))
 }
 
+/// File that runs with this prefix lock; `None` without a cache folder.
+pub(super) fn lock_file(collection: &Collection, prefix: &str) -> Option<PathBuf> {
+    Some(records_folder(collection)?.join(format!(".{}.lock", file_name(prefix.as_bytes()))))
+}
+
 fn file_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
-/// The records and journals in a folder. Temporary files begin with a dot.
+/// The records and journals in a folder. Locks and temporary files begin with a dot.
 fn files(folder: Option<&Path>) -> Vec<PathBuf> {
     let entries = folder.and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
     entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).map(|entry| entry.path()).collect()

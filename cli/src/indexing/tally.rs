@@ -51,6 +51,8 @@ pub(crate) struct Tally {
     pub(crate) reencoded: u64,
     /// Ids of images that were sent for this alone.
     pub(crate) to_reencode: HashSet<String>,
+    /// Ids of images that were sent as new, and may replace nothing.
+    pub(crate) expected_new: HashSet<String>,
     /// Frames that were deleted because their film has changed.
     pub(crate) old_frames: Vec<String>,
     /// Ids of pictures and films that were not stored, because their images may be another folder's.
@@ -97,8 +99,13 @@ impl Tally {
         if !result.as_ref().is_err_and(is_unavailable) {
             self.indexed.extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
         }
+        let is_expected_new = self.expected_new.remove(&id);
         match result {
             Ok(PutEffect::Unchanged) => self.unchanged += 1,
+            Ok(PutEffect::Replaced) if is_expected_new => {
+                let reason = "has replaced an image that another client stored during this run".to_owned();
+                self.failures.push(Failure { id, reason });
+            }
             Ok(PutEffect::Replaced) if self.to_reencode.contains(&id) => self.reencoded += 1,
             Ok(PutEffect::Replaced) if self.same_picture.contains(&id) => self.updated.add(&id),
             Ok(PutEffect::Replaced) => self.replaced.add(&id),
@@ -155,7 +162,9 @@ mod tests {
         assert!(tally.answered("e".into(), Ok(PutEffect::Replaced)).is_ok());
         tally.to_reencode.insert("f".into());
         assert!(tally.answered("f".into(), Ok(PutEffect::Replaced)).is_ok());
-        assert_eq!((tally.failures.len(), tally.too_large.len(), tally.stored()), (1, 1, 3));
+        tally.expected_new.insert("g".into());
+        assert!(tally.answered("g".into(), Ok(PutEffect::Replaced)).is_ok());
+        assert_eq!((tally.failures.len(), tally.too_large.len(), tally.stored()), (2, 1, 3));
         assert_eq!((tally.replaced.example.as_str(), tally.updated.example.as_str()), ("d", "e"));
     }
 }

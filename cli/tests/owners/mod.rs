@@ -102,6 +102,27 @@ async fn hidden_pictures_that_were_indexed_by_name_stay_while_they_exist() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn runs_that_may_have_the_same_ids_take_turns() {
+    let place = Place::new().await;
+    place.write("a.jpg", "one picture");
+    std::fs::write(place.folder("other").join("a.jpg"), "another picture").unwrap();
+    place.server.state.lock().faults.stall_after = Some(0);
+    let mut first = place.omma(&["index", "album"]).stdout(Stdio::null()).spawn().unwrap();
+    until("a stall", || place.server.state.lock().has_stalled).await;
+    place.server.state.lock().faults.stall_after = None;
+    let log = place.disk.path().join("log");
+    let mut second = place.omma(&["index", "other"]);
+    second.stderr(std::fs::File::create(&log).unwrap());
+    let second = tokio::spawn(finished(second));
+    until("the second run's note", || text(&std::fs::read(&log).unwrap()).contains("waiting for another run")).await;
+    assert_eq!(place.run(&["index", "other", "--prefix", "other/"]).await.0["created"], 1);
+    assert!(!second.is_finished());
+    first.kill().unwrap();
+    first.wait().unwrap();
+    assert_eq!(second.await.unwrap().status.code(), Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_film_touches_only_its_own_frames() {
     let place = Place::new().await;
     let scenes = |path: &str, second: &str| {

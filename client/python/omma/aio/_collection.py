@@ -99,7 +99,8 @@ class Collection:
           folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
         - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches go on.
-          Pictures whose embedding changes count as replaced.
+          Pictures whose embedding changes count as replaced. Attributes that other clients change meanwhile may get their
+          old values back.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
 
         Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
