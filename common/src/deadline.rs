@@ -13,9 +13,9 @@ use crate::limits::DEFAULT_DEADLINE_SECONDS;
 pub struct Deadline(Instant);
 
 impl Deadline {
-    /// `timeout` from now.
+    /// `timeout` from now, but a year at most: later instants may overflow.
     pub fn after(timeout: Duration) -> Self {
-        Self(Instant::now() + timeout)
+        Self(Instant::now() + timeout.min(Duration::from_secs(366 * 24 * 3600)))
     }
 
     /// The caller's deadline (`grpc-timeout`), but at most 30 s from now.

@@ -16,7 +16,7 @@ use crate::exit::{CliError, innermost};
 use crate::http_client::{HttpClient, RequestError, Settings, read_at_most};
 
 const MOST_BYTES: usize = 128 << 20;
-/// Time limit of a whole picture.
+/// Time limit of a whole picture. There is no second attempt after it: other pictures wait meanwhile.
 const WHOLE: Duration = Duration::from_secs(300);
 /// Further attempts after errors that may pass.
 const RETRIES: u32 = 3;
@@ -25,7 +25,10 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(crate) struct WebClient(HttpClient);
+pub(crate) struct WebClient {
+    http: HttpClient,
+    time_limit: Duration,
+}
 
 /// Why a picture was not fetched. The texts are the same for all pictures, so that a report can count them.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,17 +53,17 @@ impl WebClient {
     pub(crate) fn new() -> Result<Self, CliError> {
         // The user has chosen plaintext with the URL.
         let client = HttpClient::new(Settings { plaintext: Plaintext::Anywhere, ..Settings::default() });
-        client.map(Self).map_err(|error| CliError::Failed(error.to_string()))
+        client.map(|http| Self { http, time_limit: WHOLE }).map_err(|error| CliError::Failed(error.to_string()))
     }
 
     /// Fetches a picture. `known`: its stamp when it was fetched before. `None`: it has not changed since.
     pub(super) async fn get(&self, url: &str, known: Option<Stamp>) -> Result<Option<(Bytes, Stamp)>, FetchError> {
         let url = Url::parse(url).map_err(|e| FetchError::Lasting(format!("the URL cannot be used: {e}")))?;
-        let slow = |_| FetchError::Passing(format!("the server took more than {} s", WHOLE.as_secs()));
+        let slow = |_| FetchError::Lasting(format!("the server took more than {} s", self.time_limit.as_secs()));
         let mut attempt = 0;
         loop {
             let mut pause = FIRST_PAUSE * (1 << attempt);
-            let got = timeout(WHOLE, self.attempt(url.clone(), known, &mut pause)).await;
+            let got = timeout(self.time_limit, self.attempt(url.clone(), known, &mut pause)).await;
             match got.map_err(slow).flatten() {
                 Err(FetchError::Passing(_)) if attempt < RETRIES && pause <= LONGEST_PAUSE => {
                     sleep(pause).await;
@@ -83,7 +86,7 @@ impl WebClient {
             let time = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_nanos(stamp.modified));
             headers.extend(HeaderValue::try_from(time).map(|time| (header::IF_MODIFIED_SINCE, time)));
         }
-        let answer = self.0.get(url, &headers).await?;
+        let answer = self.http.get(url, &headers).await?;
         if let Some(seconds) = text(&answer, header::RETRY_AFTER).and_then(|text| text.parse().ok()) {
             *pause = Duration::from_secs(seconds).max(*pause);
         }
@@ -93,7 +96,7 @@ impl WebClient {
             status => {
                 let is_retryable = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
                 let error = if is_retryable { FetchError::Passing } else { FetchError::Lasting };
-                Err(error(format!("the server answered {status}{}", self.0.route(answer.url()))))
+                Err(error(format!("the server answered {status}{}", self.http.route(answer.url()))))
             }
         }
     }

@@ -85,3 +85,11 @@ async fn compressed_answers_are_limited_by_what_they_become() {
         assert_eq!(got.map(|got| got.map(|(bytes, _)| bytes.len())), expected, "{encoding}");
     }
 }
+
+#[tokio::test]
+async fn a_server_that_takes_too_long_is_not_asked_again() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = WebClient { time_limit: Duration::from_millis(50), ..WebClient::new().unwrap() };
+    let got = client.get(&format!("http://{}/a.png", silent.local_addr().unwrap()), None).await;
+    assert!(matches!(&got, Err(FetchError::Lasting(why)) if why.contains("took more")), "{got:?}");
+}
