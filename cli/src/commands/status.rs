@@ -19,18 +19,30 @@ pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
 fn human(status: &GetClusterStatusResponse) -> String {
     let space = match &status.vector_space {
         Some(space) => format!("{} ({} numbers)", space.id, space.dimension),
-        None => "none: the encoders differ, or none answered".to_owned(),
+        None => "unknown".to_owned(),
     };
     format!(
-        "Cluster {}, epoch {}, coordinator {}\nVector space {space}\n{}{}\n{}\n{}",
+        "Cluster {}, epoch {}, coordinator {}\nVector space {space}\n{}{}{}\n{}\n{}",
         status.cluster_id,
         status.epoch,
         status.version,
+        other_models(status),
         text_towers(&status.nodes),
         if status.moves_paused { "Moves are paused: `omma cluster resume` resumes them\n" } else { "" },
         nodes(status),
         groups(status)
     )
+}
+
+/// A line for each node whose model is not the cluster's.
+fn other_models(status: &GetClusterStatusResponse) -> String {
+    let line = |node: &NodeStatus| {
+        let own = node.encoder.as_ref()?.vector_space.as_ref()?;
+        let advice = "start it with the cluster's --model";
+        (own != status.vector_space.as_ref()?)
+            .then(|| format!("WRONG MODEL: {} has the vector space {}; {advice}\n", node.address, own.id))
+    };
+    status.nodes.iter().filter_map(line).collect()
 }
 
 /// A line about the text towers, if there are any. If they differ, the same words have different hits at each node.
@@ -133,7 +145,7 @@ fn short(node_id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::{Agreement, EncoderStatus, ReplicaRole, ReplicaStatus};
+    use omma_client::proto::{Agreement, EncoderStatus, ReplicaRole, ReplicaStatus, VectorSpace};
 
     use super::*;
 
@@ -156,9 +168,15 @@ mod tests {
             ..Default::default()
         };
         let leaderless = GroupStatus { group_id: 2, replicas: vec![ReplicaStatus::default()], ..Default::default() };
+        let space = |id: &str| Some(VectorSpace { id: id.into(), dimension: 2 });
         let status = GetClusterStatusResponse {
+            vector_space: space("ours"),
             nodes: vec![NodeStatus {
-                encoder: Some(EncoderStatus { text_tower: "omma-text-1".into(), ..Default::default() }),
+                encoder: Some(EncoderStatus {
+                    text_tower: "omma-text-1".into(),
+                    vector_space: space("other"),
+                    ..Default::default()
+                }),
                 node_id: 1,
                 address: "a:1".into(),
                 reachable: true,
@@ -172,6 +190,7 @@ mod tests {
         for part in [
             "DIFFERENT",
             "NO LEADER",
+            "WRONG MODEL: a:1",
             "unreachable",
             "a:1",
             "1,200",

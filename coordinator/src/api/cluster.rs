@@ -17,7 +17,7 @@ pub(super) async fn cluster_status(
         epoch: map.epoch,
         nodes: status::nodes(&map, &answers),
         groups: status::groups(&map, &answers),
-        vector_space: status::vector_space(&answers),
+        vector_space: map.encoder_space.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         moves_paused: map.moves_paused,
         wanted_group_count: map.wanted_groups,

@@ -8,7 +8,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
-use omma_proto::v1::{Agreement, Collection, GroupStatus, NodeStatus, ReplicaStatus, VectorSpace};
+use omma_proto::v1::{Agreement, Collection, GroupStatus, NodeStatus, ReplicaStatus};
 
 use crate::cluster_map::map::slot_count;
 use crate::cluster_map::{ClusterCache, ClusterMap};
@@ -91,14 +91,6 @@ pub(crate) fn agreement(replicas: &[ReplicaStatus]) -> Agreement {
     }
 }
 
-/// The encoders' vector space, if it is the same on all nodes that answered.
-pub(crate) fn vector_space(answers: &NodeAnswers) -> Option<VectorSpace> {
-    let spaces = answers.values().filter_map(|a| a.node.as_ref()?.encoder.as_ref()?.vector_space.as_ref());
-    let mut spaces = spaces.filter(|s| !s.id.is_empty());
-    let first = spaces.next()?;
-    spaces.all(|s| s == first).then(|| first.clone())
-}
-
 /// Adds to a collection how many images it has in all shard groups. Each group's leader counts, or another replica if
 /// the leader did not answer. Then there is no digest, since that replica may lag behind.
 pub(crate) fn with_content(
@@ -179,11 +171,9 @@ mod tests {
     }
 
     fn answer(term: u64, leader_node_id: u64, images: u64) -> GetNodeStatusResponse {
-        let space = VectorSpace { id: format!("s{term}"), dimension: 2 };
-        let encoder = omma_proto::v1::EncoderStatus { vector_space: Some(space), ..Default::default() };
         let status = Some(replica(false, 5, 1));
         GetNodeStatusResponse {
-            node: Some(NodeStatus { version: "v".into(), encoder: Some(encoder), ..Default::default() }),
+            node: Some(NodeStatus { version: "v".into(), ..Default::default() }),
             replicas: vec![node::ReplicaState { group_id: 1, term, leader_node_id, status, slot_move: None }],
             collections: vec![node::CollectionCount {
                 group_id: 1,
@@ -223,12 +213,5 @@ mod tests {
         assert_eq!(content(&follower, 9), (10, 1000, vec![]), "it may lag behind");
         let nobody = with_content(Collection::default(), &map(), &NodeAnswers::new(), |_| None).unwrap_err();
         assert_eq!(nobody.reason, Reason::GroupUnavailable);
-    }
-
-    #[test]
-    fn the_vector_space_is_unknown_if_nodes_differ() {
-        assert_eq!(vector_space(&NodeAnswers::from([(1, answer(4, 1, 0)), (2, answer(4, 1, 0))])).unwrap().id, "s4");
-        assert_eq!(vector_space(&NodeAnswers::from([(1, answer(4, 1, 0)), (2, answer(5, 1, 0))])), None);
-        assert_eq!(vector_space(&NodeAnswers::new()), None);
     }
 }
