@@ -450,7 +450,8 @@ impl ::prost::Name for DeleteAlias {
     }
 }
 /// Has no effect but that its request is remembered: a deletion by filter, which has many commands in the shard groups. It
-/// is sent before the deletion, and again with the counts. Refused below feature level 3.
+/// is sent before the deletion, and again with the counts. A stream of images through an alias notes its collection in
+/// the same way, without counts. Refused below feature level 3.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NoteDeletion {
     #[prost(uint64, tag = "1")]

@@ -1602,7 +1602,7 @@ pub struct GetClusterStatusResponse {
     /// The metadata group (id 0) first, then the shard groups.
     #[prost(message, repeated, tag = "4")]
     pub groups: ::prost::alloc::vec::Vec<GroupStatus>,
-    /// Vector space of the encoders; empty if they differ or none answered.
+    /// Vector space of the model that the cluster was formed with. A node whose encoder has another one is not ready.
     #[prost(message, optional, tag = "5")]
     pub vector_space: ::core::option::Option<VectorSpace>,
     /// Version of the coordinator that answered.
@@ -3279,9 +3279,11 @@ pub struct PutImagesRequest {
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<NewImage>,
     /// A UUID. A retry with the same request id and the same credentials has no second effect and gets the answer of the
-    /// first call, even if the alias has been switched since. Another request with the same id is refused, and so is a retry
-    /// after the collection was deleted. The cluster remembers a request for at least ten minutes (the shard nodes'
-    /// `--retry-window`), whatever the load. A later retry counts as a new request.
+    /// first call, even if the alias has been switched since. Images that the first call did not store go to the collection
+    /// that has the alias then. A retry is refused if the collection or the alias was deleted, or if the alias now leads to
+    /// another vector space. Another request with the same id is refused by the shard groups that got the first one. The
+    /// cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), whatever the load. A later
+    /// retry counts as a new request.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -3324,7 +3326,8 @@ pub struct IngestImagesRequest {
     pub sequence: u64,
     #[prost(message, optional, tag = "3")]
     pub image: ::core::option::Option<NewImage>,
-    /// See PutImagesRequest.request_id. Covers this image only.
+    /// See PutImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
+    /// id as an earlier one writes to that one's collection.
     #[prost(string, tag = "4")]
     pub request_id: ::prost::alloc::string::String,
     /// Keeps an operation of several calls in one collection: set it to the collection_uid of the first answer. The call is
@@ -3688,6 +3691,7 @@ impl ::prost::Name for DeleteMatchingImagesRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteMatchingImagesResponse {
+    /// May be too low if a shard node has failed during the call.
     #[prost(uint64, tag = "1")]
     pub deleted_count: u64,
     /// Number of images that still satisfy the filter. If it is not 0, call again with collection_uid.
