@@ -61,6 +61,7 @@ pub(crate) fn image(i: &Image) -> Value {
         "id": i.id,
         "attributes": attributes(&i.attributes),
         "content_digest": hex(&i.content_digest),
+        "etag": i.etag,
         "create_time": timestamp(i.create_time.as_ref()),
     });
     if let Some(embedding) = &i.embedding {

@@ -72,6 +72,8 @@ reasons! {
     UpgradePending = "UPGRADE_PENDING", FailedPrecondition, None;
     /// The image does not exist.
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
+    /// The stored image is not the one that the put's `if_match` or `if_absent` expects.
+    ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
     /// The vector space of the collection is not that of the encoder.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;
     /// A query asks for relevance, but it is not known what the scores of the collection's model mean.

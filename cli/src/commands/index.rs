@@ -78,7 +78,7 @@ pub(crate) struct IndexArgs {
     #[arg(long)]
     pub(super) check_all: bool,
     /// Encode all pictures again, also those that are stored: after an update of Omma that reads some files better.
-    /// Searches go on meanwhile, but attributes that other clients change meanwhile may get their old values back.
+    /// Searches and writes go on meanwhile.
     #[arg(long)]
     pub(super) reencode: bool,
     /// Exit with 0 even if some files failed or cannot be read, or no picture got its attributes.

@@ -27,7 +27,7 @@ use crate::indexing::left_out::{Examples, LeftOutReason};
 use crate::indexing::missing_images::{self, Prune};
 use crate::indexing::origin::Origin;
 use crate::indexing::source::Source;
-use crate::indexing::{FileSelection, Inputs, Listing, RecordTrust, Settings, Tally, index, run_lock, verify_stored};
+use crate::indexing::{FileSelection, Inputs, Listing, RecordTrust, Settings, Tally, index, verify_stored};
 use crate::output::{Output, note};
 use crate::{progress, text};
 
@@ -177,10 +177,6 @@ impl<'a> Job<'a> {
         trust: RecordTrust,
         stop: &Shutdown,
     ) -> (Tally, Result<(), CliError>) {
-        let _lock = tokio::select! {
-            lock = run_lock::acquire(&self.collection, &self.selection.prefix) => lock,
-            () = stop.clone().begun() => return (Tally { interrupted: true, ..Tally::default() }, Err(CliError::Interrupted)),
-        };
         if let Err(error) = self.record.begin(&self.omma, &self.collection).await {
             return (Tally { broken: Some(error), ..Tally::default() }, Ok(()));
         }

@@ -111,6 +111,10 @@ fn explain(doubt: Doubt) -> (&'static str, &'static str) {
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
         Doubt::Renamed => ("their files may have new names that are not stored yet", " (--prune waits for that)"),
+        Doubt::UnreadableFolder => (
+            "they have attributes, and their files may be in a folder that cannot be read",
+            " (make the folder readable, or name it in --exclude)",
+        ),
         Doubt::OtherFolder => (
             "another folder has them, too",
             " (--prune=all deletes them; use --moved-from if this folder had another path)",

@@ -7,8 +7,9 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use indicatif::ProgressBar;
+use omma_client::proto::new_image::Content;
 use omma_client::proto::{Image, NewImage};
-use omma_client::{ClientError, Omma, ReadOptions, image_from_picture};
+use omma_client::{ClientError, Omma, ReadOptions};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -41,7 +42,7 @@ pub(super) struct Feed<'a> {
     pub(super) collection: &'a str,
     pub(super) settings: &'a Settings<'a>,
     pub(super) limits: Limits,
-    /// In a second pass: ids of the pictures to send again. Films have other frames, too.
+    /// In a later pass: ids of the pictures to send again. Films have other frames, too.
     pub(super) again: Option<&'a HashSet<String>>,
     pub(super) tally: &'a Mutex<Tally>,
     pub(super) progress: &'a ProgressBar,
@@ -197,10 +198,6 @@ impl Feed<'_> {
             }
         };
         let mut tally = self.tally.lock();
-        // Lookups do not show an image that has expired and is not deleted yet.
-        if image.is_none() && !self.settings.replace && self.settings.record.expiry_attribute.is_empty() {
-            tally.expected_new.insert(id.clone());
-        }
         if attributes.is_some() {
             tally.same_picture.extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
         } else if self.settings.reencode {
@@ -229,19 +226,22 @@ impl Feed<'_> {
             let old = stored.get(id).filter(|old| old.content_digest != hashed.digest.as_bytes());
             replaced.extend(record.stamp(id).zip(old.cloned()));
             noted.push((id.clone(), hashed.indexed()));
-            wanted.push((hashed, attributes));
+            // Another client may write to the image before the picture is stored.
+            let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
+            let (if_absent, reencode) = (!stored.contains_key(id), self.settings.reencode);
+            wanted.push((hashed, NewImage { attributes, if_match, if_absent, reencode, ..NewImage::default() }));
         }
         if !wanted.is_empty() {
             record.journal.note(&noted, replaced).await;
         }
-        let read = |(hashed, attributes): (HashedFile, Attributes)| async {
+        let read = |(hashed, image): (HashedFile, NewImage)| async {
             let whole = if hashed.bytes.is_some() { Some(hashed) } else { self.read(hashed.file, None).await };
-            Some((whole?, attributes))
+            Some((whole?, image))
         };
         let mut reading = futures::stream::iter(wanted).map(read).buffered(READERS);
         while let Some(read) = reading.next().await {
-            if let Some((hashed, attributes)) = read
-                && !self.send(hashed, attributes, sender).await
+            if let Some((hashed, image)) = read
+                && !self.send(hashed, image, sender).await
             {
                 return Ok(false);
             }
@@ -249,13 +249,12 @@ impl Feed<'_> {
         Ok(true)
     }
 
-    /// Returns `false` if the receiver is gone.
-    async fn send(&self, hashed: HashedFile, attributes: Attributes, sender: &mpsc::Sender<NewImage>) -> bool {
+    /// Sends `image` with the file's id and picture. Returns `false` if the receiver is gone.
+    async fn send(&self, hashed: HashedFile, image: NewImage, sender: &mpsc::Sender<NewImage>) -> bool {
         self.tally.lock().unanswered.insert(hashed.file.id.clone(), hashed.indexed());
         let picture = hashed.bytes.unwrap_or_default();
         let bytes = picture.len() as u64;
-        let reencode = self.settings.reencode;
-        let image = NewImage { attributes, reencode, ..image_from_picture(hashed.file.id, picture) };
+        let image = NewImage { id: hashed.file.id, content: Some(Content::Picture(picture)), ..image };
         let sent = sender.send(image).await.is_ok();
         self.tally.lock().bytes_sent += if sent { bytes } else { 0 };
         sent

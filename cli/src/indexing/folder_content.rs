@@ -32,6 +32,8 @@ pub(crate) struct FolderContent {
     pub(super) stayed: usize,
     /// Whether `--exclude` leaves something out.
     pub(super) has_excluded: bool,
+    /// See [`Listing::has_unreadable_folder`].
+    pub(super) has_unreadable_folder: bool,
 }
 
 impl FolderContent {
@@ -56,6 +58,7 @@ impl FolderContent {
             self.stamps.push((file.id.clone(), file.stamp));
         }
         self.stamps.extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
+        self.has_unreadable_folder |= listing.has_unreadable_folder;
         self.others.extend(listing.others.iter().cloned());
         self.just_gone.extend(listing.just_gone.iter().cloned());
         self.unsure.extend(listing.unsure.iter().cloned());

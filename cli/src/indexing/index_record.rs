@@ -25,6 +25,7 @@ use super::picture_file::{PictureFile, Stamp, nanos};
 use super::plan::by_id;
 use super::record_folder::{images_of_others, record_file};
 use super::tally::Tally;
+use crate::output::note;
 use crate::text::hex;
 
 /// First line of the file; another version is ignored. The version must also change with the way pictures are scaled
@@ -36,6 +37,8 @@ const FILM: &str = "film ";
 pub(super) const PREFIX: &str = "prefix ";
 /// Beginning of the fourth line, which names the folder.
 pub(super) const FOLDER: &str = "folder ";
+/// Beginning of the last line, which has the hash of all others.
+const CHECKSUM: &str = "checksum ";
 
 /// Files that were indexed, by id. Some of them may be gone.
 #[derive(Debug, Default)]
@@ -52,8 +55,9 @@ pub(crate) struct IndexRecord {
     /// Films that were decoded, each with its number of frames.
     films: HashMap<String, (Stamp, u64)>,
     pub(super) journal: Journal,
-    /// Ids and digests in the records of other folders. They are only read when they are needed.
-    others: OnceCell<HashSet<(String, blake3::Hash)>>,
+    /// Ids and digests in the records of other folders. They are only read when they are needed. `None` if one of the
+    /// records is damaged.
+    others: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
 }
 
 pub(super) type FramesByFilm = HashMap<String, Vec<(String, blake3::Hash)>>;
@@ -96,15 +100,23 @@ impl IndexRecord {
         !now.is_empty() && self.collection_digest == now
     }
 
-    /// Whether another folder of this machine had this picture under this id.
+    /// Whether another folder of this machine had this picture under this id, or may have had it.
     pub(super) async fn other_folder_has(&self, id: &str, digest: &[u8]) -> bool {
         let (Some(own), Ok(digest)) = (&self.file, blake3::Hash::from_slice(digest)) else { return false };
         let read = || {
             let (own, prefix) = (own.clone(), self.prefix.clone());
-            tokio::task::spawn_blocking(move || images_of_others(&own, &prefix))
+            let warn = |damaged: &PathBuf| {
+                note(format!(
+                    "omma: the record of another folder is damaged, so any image may be that folder's: index it again, \
+                     or delete {}",
+                    damaged.display()
+                ));
+            };
+            tokio::task::spawn_blocking(move || images_of_others(&own, &prefix).inspect_err(warn).ok())
         };
         // Reading only fails while the runtime shuts down.
-        self.others.get_or_try_init(read).await.map_or(true, |others| others.contains(&(id.to_owned(), digest)))
+        let others = self.others.get_or_try_init(read).await.ok().and_then(Option::as_ref);
+        others.is_none_or(|others| others.contains(&(id.to_owned(), digest)))
     }
 
     /// Frames of all films that were indexed completely.
@@ -224,7 +236,7 @@ impl IndexRecord {
         replace(journal, &self.journal.print())
     }
 
-    /// The header, the digest of the collection, the prefix, the folder, and a line for each film and file. Ids contain
+    /// The header, the digest of the collection, the prefix, the folder, a line for each film and file, and a checksum. Ids contain
     /// no line breaks.
     fn print(&self) -> String {
         let mut text = format!("{HEADER}\n{}\n{PREFIX}{}\n", hex(&self.collection_digest), self.prefix);
@@ -235,8 +247,16 @@ impl IndexRecord {
             text += &format!("{FILM}{bytes} {modified} {frames} {id}\n");
         }
         text.extend(self.indexed.iter().map(|(id, indexed)| indexed.print(id)));
-        text
+        let checksum = blake3::hash(text.as_bytes());
+        text + &format!("{CHECKSUM}{checksum}\n")
     }
+}
+
+/// Whether the text of a record is as it was written.
+pub(super) fn has_checksum(text: &str) -> bool {
+    let is_right =
+        |(lines, checksum): (&str, &str)| blake3::hash(lines.as_bytes()).to_hex().as_str() == checksum.trim_end();
+    text.rsplit_once(CHECKSUM).is_some_and(is_right)
 }
 
 /// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
@@ -248,6 +268,7 @@ fn replace(file: &Path, text: &str) -> std::io::Result<()> {
     std::fs::create_dir_all(folder)?;
     let mut temporary = tempfile::NamedTempFile::new_in(folder)?;
     temporary.write_all(text.as_bytes())?;
+    temporary.as_file().sync_data()?;
     temporary.persist(file).map(drop).map_err(|error| error.error)
 }
 
@@ -263,7 +284,8 @@ fn parse(text: &str) -> Option<IndexRecord> {
     let byte = |at: usize| u8::from_str_radix(digest.get(at..at + 2)?, 16).ok();
     let collection_digest = (0..digest.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>();
     Some(IndexRecord {
-        collection_digest: collection_digest.unwrap_or_default(),
+        // Without this digest, the next run checks the lines that are left, and writes the record again.
+        collection_digest: collection_digest.filter(|_| has_checksum(text)).unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
         films: lines.lines().filter_map(film_line).collect(),
         ..IndexRecord::default()

@@ -1,6 +1,6 @@
 //! Finds images whose files are gone from a folder, and deletes them if allowed.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use clap::ValueEnum;
 use omma_client::proto::Image;
@@ -33,6 +33,8 @@ pub(crate) enum Doubt {
     EmptyFolder,
     /// A file that is not stored yet may have its picture, and will need its attributes.
     Renamed,
+    /// It has attributes, and its file may have been moved into a folder that cannot be read.
+    UnreadableFolder,
     /// Another folder has the same picture under the same id.
     OtherFolder,
 }
@@ -65,12 +67,13 @@ pub(crate) async fn find(
 ) -> Result<MissingImages, ClientError> {
     let mut missing: Vec<String> = record.indexed.keys().filter(|id| content.is_missing(id)).cloned().collect();
     missing.sort_unstable();
-    let mut own = HashSet::new();
+    // Whether each of this folder's images has attributes.
+    let mut own = HashMap::new();
     let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
     for ids in unexpired.chunks(LOOKUP_IMAGES) {
         let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
         let stored = stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest));
-        own.extend(stored.map(|image| image.id));
+        own.extend(stored.map(|image| (image.id, !image.attributes.is_empty())));
     }
     let there = record.indexed.iter().filter(|(id, _)| content.has(id));
     let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
@@ -81,12 +84,14 @@ pub(crate) async fn find(
             Some(Doubt::EmptyFolder)
         } else if is_unstored(stamp) {
             Some(Doubt::Renamed)
+        } else if content.has_unreadable_folder && own.get(&id) == Some(&true) && !there.contains(&digest) {
+            Some(Doubt::UnreadableFolder)
         } else {
             None
         };
         record.mark_leftovers((there.contains(&digest) && !is_unstored(stamp)).then_some(&id));
         match doubt {
-            _ if !own.contains(&id) => {
+            _ if !own.contains_key(&id) => {
                 record.lose(&id);
                 images.expired.extend((doubt.is_none() && record.has_expired(&id)).then_some(id));
             }
@@ -123,7 +128,8 @@ pub(crate) async fn delete(
         Prune::Few | Prune::Most => images.ids.clone(),
         Prune::All => {
             images.kept.remove(&Doubt::OtherFolder);
-            let renamed: HashSet<&String> = images.kept.get(&Doubt::Renamed).into_iter().flatten().collect();
+            let renamed = [Doubt::Renamed, Doubt::UnreadableFolder].map(|doubt| images.kept.get(&doubt));
+            let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut all = Vec::new();
             let options =
                 ListOptions { id_prefix: prefix.to_owned(), page_size: MAX_IDS as u32, ..ListOptions::default() };

@@ -24,7 +24,6 @@ mod picture;
 mod picture_file;
 mod plan;
 pub(crate) mod record_folder;
-pub(crate) mod run_lock;
 pub(crate) mod source;
 mod tally;
 pub(crate) mod verify_stored;
@@ -36,6 +35,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use indicatif::ProgressBar;
 use omma_client::{ClientError, IngestOptions, Ingested, Omma};
+use omma_common::error::Reason;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -53,6 +53,9 @@ pub(crate) use tally::{Failure, Tally};
 
 /// Pictures that wait between reading and sending, in addition to those in the ingest stream.
 const QUEUE: usize = 4;
+
+/// How often a refused picture is sent again.
+const REPEATS: usize = 3;
 
 /// How long a run waits for a server that does not answer.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -113,24 +116,31 @@ pub(crate) async fn index(
     let inputs = Inputs { files, films: inputs.films };
     let tally = Mutex::new(Tally::default());
     let work = async {
-        let feed = |limits, again| feed::Feed { omma, collection, settings, limits, again, tally: &tally, progress };
-        pass(&feed(Limits::default(), None), inputs.clone()).await?;
-        // The server may have lower limits than usual. Pictures that it refused are scaled down and sent again.
-        let refused = std::mem::take(&mut tally.lock().too_large);
-        let limits = Limits::from_errors(refused.iter().map(|(_, error)| error));
-        let again: HashSet<String> = refused.into_iter().map(|(id, _)| id).collect();
-        let of_files: HashSet<&str> = again.iter().map(|id| file_of(id)).collect();
-        let Inputs { mut files, mut films } = inputs;
-        files.retain(|file| again.contains(&file.id));
-        films.retain(|film| of_files.contains(film.id.as_str()));
-        pass(&feed(limits, Some(&again)), Inputs { files, films }).await
+        let first =
+            feed::Feed { omma, collection, settings, limits: Limits::default(), again: None, tally: &tally, progress };
+        pass(&first, inputs.clone()).await?;
+        let (Inputs { mut files, mut films }, mut limits) = (inputs, Limits::default());
+        // Pictures are scaled down if the server has lower limits than usual, and changed images are looked up again.
+        for _ in 0..REPEATS {
+            let refused = std::mem::take(&mut tally.lock().to_repeat);
+            if refused.iter().any(|(_, error)| error.reason() == Some(Reason::PictureTooLarge)) {
+                limits = Limits::from_errors(refused.iter().map(|(_, error)| error));
+            }
+            let again: HashSet<String> = refused.into_iter().map(|(id, _)| id).collect();
+            let of_files: HashSet<&str> = again.iter().map(|id| file_of(id)).collect();
+            files.retain(|file| again.contains(&file.id));
+            films.retain(|film| of_files.contains(film.id.as_str()));
+            let feed = feed::Feed { again: Some(&again), limits, ..first };
+            pass(&feed, Inputs { files: files.clone(), films: films.clone() }).await?;
+        }
+        Ok(())
     };
     let ended = tokio::select! {
         ended = work => Some(ended),
         () = stop => None,
     };
     let mut tally = tally.into_inner();
-    let refused = std::mem::take(&mut tally.too_large);
+    let refused = std::mem::take(&mut tally.to_repeat);
     tally.failures.extend(refused.into_iter().map(|(id, error)| Failure { id, reason: error.to_string() }));
     (tally.took, tally.interrupted) = (started.elapsed(), ended.is_none());
     tally.broken = ended.and_then(Result::err);

@@ -74,6 +74,8 @@ pub(crate) struct Listing {
     pub(crate) left_out: LeftOut,
     /// Prefixes of ids of which nothing is certain: those of folders that could not be read, and of broken links.
     pub(crate) unsure: Vec<String>,
+    /// Whether some folder cannot be read. Any missing file may have been moved there.
+    pub(crate) has_unreadable_folder: bool,
     /// Ids of files and folders that are there, but are not indexed although no flag leaves them out.
     pub(crate) others: Vec<String>,
     /// Files that may be pictures: their names do not tell, and they cannot be opened.
@@ -214,7 +216,7 @@ impl<'a> FolderWalk<'a> {
     /// folder.
     fn folder(&mut self, within: &Path, real: &Path, root: &Path) {
         if self.walked.contains(real) || (root.starts_with(real) && root != real) {
-            return self.listing.left_out.add(LeftOutReason::LinkedFolder, &within.to_string_lossy());
+            return self.seen_before(within);
         }
         let mut entries = WalkDir::new(real).sort_by_file_name().into_iter();
         while let Some(entry) = entries.next() {
@@ -230,10 +232,17 @@ impl<'a> FolderWalk<'a> {
                 }
                 Err(error) => {
                     let path = error.path().unwrap_or(real);
+                    self.listing.has_unreadable_folder = true;
                     self.failed(path.display().to_string(), &inside(path), &error);
                 }
             }
         }
+    }
+
+    /// Leaves out a folder that is read under another name. Its files are still there under this one.
+    fn seen_before(&mut self, relative: &Path) {
+        self.listing.left_out.add(LeftOutReason::LinkedFolder, &relative.to_string_lossy());
+        self.listing.others.push(self.id(relative));
     }
 
     /// See [`Listing::empty_folders`]. Other files do not count: a mount point may have a `.DS_Store`, a note, or an
@@ -262,7 +271,7 @@ impl<'a> FolderWalk<'a> {
         if kind.is_dir() {
             let new = self.walked.insert(path.to_owned());
             if !new {
-                self.listing.left_out.add(LeftOutReason::LinkedFolder, &relative.to_string_lossy());
+                self.seen_before(relative);
             }
             return new;
         }
@@ -271,7 +280,10 @@ impl<'a> FolderWalk<'a> {
                 Ok(metadata) if metadata.is_file() => self.file(relative, path, &metadata),
                 // Pipes, sockets and devices.
                 Ok(_) => self.listing.others.push(self.id(relative)),
-                Err(error) => self.failed(relative.display().to_string(), relative, &error),
+                Err(error) => {
+                    self.listing.has_unreadable_folder = true;
+                    self.failed(relative.display().to_string(), relative, &error);
+                }
             }
             return false;
         }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use omma_client::proto::Collection;
 
 use super::ids::{frame_of, id_of};
-use super::index_record::{FOLDER, IndexRecord, PREFIX};
+use super::index_record::{FOLDER, IndexRecord, PREFIX, has_checksum};
 use super::indexed_file::IndexedFile;
 use super::picture_file::{Stamp, real_parent};
 use super::source::Source;
@@ -26,16 +26,11 @@ pub(super) fn record_file(collection: &Collection, folder: &Path, prefix: &str) 
     Some(records_folder(collection)?.join(file_name(&key)))
 }
 
-/// File that runs with this prefix lock; `None` without a cache folder.
-pub(super) fn lock_file(collection: &Collection, prefix: &str) -> Option<PathBuf> {
-    Some(records_folder(collection)?.join(format!(".{}.lock", file_name(prefix.as_bytes()))))
-}
-
 fn file_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
-/// The records and journals in a folder. Locks and temporary files begin with a dot.
+/// The records and journals in a folder. Temporary files begin with a dot.
 fn files(folder: Option<&Path>) -> Vec<PathBuf> {
     let entries = folder.and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
     entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).map(|entry| entry.path()).collect()
@@ -52,15 +47,23 @@ fn heading(record: &Path) -> Option<(String, PathBuf)> {
     Some((lines.next()?.strip_prefix(PREFIX)?.to_owned(), lines.next()?.strip_prefix(FOLDER)?.into()))
 }
 
-/// Ids that begin with `prefix`, with their digests, in all records of a collection except `own`. Blocks.
-pub(super) fn images_of_others(own: &Path, prefix: &str) -> HashSet<(String, blake3::Hash)> {
+/// Ids that begin with `prefix`, with their digests, in all records of a collection except `own`. Fails with the path of
+/// a damaged record, which may have had any image. Blocks.
+pub(super) fn images_of_others(own: &Path, prefix: &str) -> Result<HashSet<(String, blake3::Hash)>, PathBuf> {
     let may_share = |file: &PathBuf| {
         file.file_stem() != own.file_stem()
             && heading(file).is_none_or(|(other, _)| other.starts_with(prefix) || prefix.starts_with(&other))
     };
-    let lines = files(own.parent()).into_iter().filter(may_share).flat_map(|file| lines(&file));
-    let images = lines.filter_map(|line| IndexedFile::parse(&line)).filter(|(id, _)| id.starts_with(prefix));
-    images.map(|(id, file)| (id, file.digest)).collect()
+    let others: Vec<_> = files(own.parent()).into_iter().filter(may_share).collect();
+    // Journals have an extension, and no checksum.
+    let is_damaged = |file: &&PathBuf| {
+        file.extension().is_none() && !std::fs::read_to_string(file).is_ok_and(|text| has_checksum(&text))
+    };
+    if let Some(damaged) = others.iter().find(is_damaged) {
+        return Err(damaged.clone());
+    }
+    let images = others.iter().flat_map(|file| lines(file)).filter_map(|line| IndexedFile::parse(&line));
+    Ok(images.filter(|(id, _)| id.starts_with(prefix)).map(|(id, file)| (id, file.digest)).collect())
 }
 
 /// The indexed folder that contains `source`, so that its pictures keep the ids that they have there. `None` if the

@@ -51,8 +51,6 @@ pub(crate) struct Tally {
     pub(crate) reencoded: u64,
     /// Ids of images that were sent for this alone.
     pub(crate) to_reencode: HashSet<String>,
-    /// Ids of images that were sent as new, and may replace nothing.
-    pub(crate) expected_new: HashSet<String>,
     /// Frames that were deleted because their film has changed.
     pub(crate) old_frames: Vec<String>,
     /// Ids of pictures and films that were not stored, because their images may be another folder's.
@@ -73,8 +71,8 @@ pub(crate) struct Tally {
     pub(crate) indexed: Vec<(String, IndexedFile)>,
     /// Files that were sent, and that the server has not answered yet.
     pub(crate) unanswered: HashMap<String, IndexedFile>,
-    /// Pictures that were refused as too large, with the error.
-    pub(crate) too_large: Vec<(String, ClientError)>,
+    /// Pictures that were refused as too large, or because another client has changed their image; with the error.
+    pub(crate) to_repeat: Vec<(String, ClientError)>,
     pub(crate) took: Duration,
     /// The error that ended the run early.
     pub(crate) broken: Option<ClientError>,
@@ -99,19 +97,18 @@ impl Tally {
         if !result.as_ref().is_err_and(is_unavailable) {
             self.indexed.extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
         }
-        let is_expected_new = self.expected_new.remove(&id);
         match result {
             Ok(PutEffect::Unchanged) => self.unchanged += 1,
-            Ok(PutEffect::Replaced) if is_expected_new => {
-                let reason = "has replaced an image that another client stored during this run".to_owned();
-                self.failures.push(Failure { id, reason });
-            }
             Ok(PutEffect::Replaced) if self.to_reencode.contains(&id) => self.reencoded += 1,
             Ok(PutEffect::Replaced) if self.same_picture.contains(&id) => self.updated.add(&id),
             Ok(PutEffect::Replaced) => self.replaced.add(&id),
             Ok(PutEffect::Created | PutEffect::Unspecified) => self.created += 1,
             Err(error) if holds_for_all(&error) => return Err(error),
-            Err(error) if error.reason() == Some(Reason::PictureTooLarge) => self.too_large.push((id, error)),
+            Err(error) if matches!(error.reason(), Some(Reason::PictureTooLarge | Reason::ImageChanged)) => {
+                self.same_picture.remove(&id);
+                self.to_reencode.remove(&id);
+                self.to_repeat.push((id, error));
+            }
             Err(error) => self.failures.push(Failure { id, reason: error.to_string() }),
         }
         Ok(())
@@ -162,9 +159,8 @@ mod tests {
         assert!(tally.answered("e".into(), Ok(PutEffect::Replaced)).is_ok());
         tally.to_reencode.insert("f".into());
         assert!(tally.answered("f".into(), Ok(PutEffect::Replaced)).is_ok());
-        tally.expected_new.insert("g".into());
-        assert!(tally.answered("g".into(), Ok(PutEffect::Replaced)).is_ok());
-        assert_eq!((tally.failures.len(), tally.too_large.len(), tally.stored()), (2, 1, 3));
+        assert!(tally.answered("g".into(), error(Reason::ImageChanged)).is_ok());
+        assert_eq!((tally.failures.len(), tally.to_repeat.len(), tally.stored()), (1, 2, 3));
         assert_eq!((tally.replaced.example.as_str(), tally.updated.example.as_str()), ("d", "e"));
     }
 }

@@ -38,7 +38,7 @@ impl Drop for Indexer {
 }
 
 /// The words before a command that make permissions apply to it, even for root; `None` if there are none.
-pub(super) fn without_privileges() -> Option<&'static [&'static str]> {
+pub(crate) fn without_privileges() -> Option<&'static [&'static str]> {
     static WORDS: OnceLock<Option<&[&str]>> = OnceLock::new();
     *WORDS.get_or_init(|| {
         let file = tempfile::NamedTempFile::new().unwrap();

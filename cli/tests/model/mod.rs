@@ -2,7 +2,7 @@
 //! may, and has done the rest. `OMMA_TEST_SEED` repeats a run, and `OMMA_SIMULATIONS` sets the number of seeds.
 
 mod disk;
-mod indexer;
+pub(crate) mod indexer;
 mod rules;
 
 use std::collections::BTreeSet;

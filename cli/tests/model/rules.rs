@@ -101,6 +101,7 @@ impl History {
             });
             let may_stay = folder.files.contains_key(id)
                 || (id.starts_with(USB) && !has_usb)
+                || (folder.usb == Usb::Forbidden && run.said.contains("a folder that cannot be read"))
                 || is_awaited
                 || self.is_seen_elsewhere(run.folder, id, *picture);
             assert!(may_stay, "{id} was not deleted");

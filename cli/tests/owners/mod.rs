@@ -1,5 +1,11 @@
 //! Whose image is it? Without a record that says so, `omma index` keeps the image and names the flag that decides.
 
+use std::os::unix::fs::PermissionsExt;
+
+use omma_client::attributes::integer;
+use omma_client::image_from_picture;
+use omma_client::proto::NewImage;
+
 use super::folders::{film, set};
 use super::*;
 
@@ -102,24 +108,84 @@ async fn hidden_pictures_that_were_indexed_by_name_stay_while_they_exist() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn runs_that_may_have_the_same_ids_take_turns() {
+async fn a_run_undoes_no_write_of_another_client() {
     let place = Place::new().await;
-    place.write("a.jpg", "one picture");
-    std::fs::write(place.folder("other").join("a.jpg"), "another picture").unwrap();
-    place.server.state.lock().faults.stall_after = Some(0);
-    let mut first = place.omma(&["index", "album"]).stdout(Stdio::null()).spawn().unwrap();
-    until("a stall", || place.server.state.lock().has_stalled).await;
-    place.server.state.lock().faults.stall_after = None;
-    let log = place.disk.path().join("log");
-    let mut second = place.omma(&["index", "other"]);
-    second.stderr(std::fs::File::create(&log).unwrap());
-    let second = tokio::spawn(finished(second));
-    until("the second run's note", || text(&std::fs::read(&log).unwrap()).contains("waiting for another run")).await;
-    assert_eq!(place.run(&["index", "other", "--prefix", "other/"]).await.0["created"], 1);
-    assert!(!second.is_finished());
-    first.kill().unwrap();
-    first.wait().unwrap();
-    assert_eq!(second.await.unwrap().status.code(), Some(0));
+    for name in ["a.jpg", "b.jpg"] {
+        place.write(name, name);
+    }
+    place.run(&["index", "album"]).await;
+    place.write("new.jpg", "ours");
+    let priced = NewImage {
+        attributes: [("price".to_owned(), integer(7))].into(),
+        ..image_from_picture("a.jpg", &b"a.jpg"[..])
+    };
+    place.server.state.lock().faults.meanwhile = vec![priced, image_from_picture("new.jpg", &b"theirs"[..])];
+    let (report, code) = place.run(&["index", "album", "--reencode"]).await;
+    assert_eq!((some(&report, &["reencoded", "conflicts"]), code), (json!([2, ["new.jpg"]]), Some(1)), "{report}");
+    assert_eq!(place.attribute("a.jpg", "price").await, 7);
+    let stored = place.server.state.lock().store.image("photos", "new.jpg", false).unwrap().unwrap();
+    assert_eq!(stored.content_digest, blake3::hash(b"theirs").as_bytes());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_record_may_have_any_image() {
+    let place = Place::new().await;
+    std::fs::write(place.folder("other").join("logo.jpg"), "logo.jpg").unwrap();
+    place.run(&["index", "other"]).await;
+    let files = walkdir::WalkDir::new(place.disk.path().join("cache")).into_iter().flatten();
+    let record = files.filter(|entry| entry.file_type().is_file()).last().unwrap().into_path();
+    let whole = std::fs::read_to_string(&record).unwrap();
+    for name in ["logo.jpg", "a.jpg"] {
+        place.write(name, name);
+    }
+    place.run(&["index", "album"]).await;
+    let first_lines: String = whole.split_inclusive('\n').take(4).collect();
+    for damaged in [String::new(), first_lines, whole.replace("logo.jpg", "lego.jpg")] {
+        std::fs::write(&record, damaged).unwrap();
+        place.remove("logo.jpg");
+        let why = text(&finished(place.omma(&["index", "album", "--prune"])).await.stderr);
+        assert!(place.ids().len() == 2 && why.contains(record.to_str().unwrap()), "{why}");
+        place.write("logo.jpg", "logo.jpg");
+        place.run(&["index", "album"]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
+    let Some(words) = model::indexer::without_privileges() else {
+        return println!("SKIPPED: root can read everything");
+    };
+    let place = Place::new().await;
+    for name in ["a.jpg", "b.jpg", "c.jpg", "plain.jpg"] {
+        place.write(name, name);
+    }
+    std::fs::write(place.disk.path().join("table.csv"), "id,price\na.jpg,7\n").unwrap();
+    place.run(&["index", "album", "--attributes", "table.csv"]).await;
+    let private = place.folder("album/private");
+    place.rename("album/a.jpg", "album/private/a.jpg");
+    place.remove("plain.jpg");
+    for (mode, a) in [(0, "a.jpg"), (0o755, "private/a.jpg")] {
+        std::fs::set_permissions(&private, PermissionsExt::from_mode(mode)).unwrap();
+        let (plain, mut command) = (place.omma(&["index", "album", "--prune"]), Command::new("env"));
+        command.args(words).arg(plain.get_program()).args(plain.get_args()).current_dir(place.disk.path());
+        command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        finished(command).await;
+        assert_eq!((place.ids(), place.attribute(a, "price").await), (set(&[a, "b.jpg", "c.jpg"]), json!(7)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_link_to_a_folder_deletes_nothing() {
+    let place = Place::new().await;
+    let disk = place.folder("disk");
+    std::fs::write(disk.join("a.jpg"), "a.jpg").unwrap();
+    for link in ["old", "new"] {
+        std::os::unix::fs::symlink(&disk, place.disk.path().join("album").join(link)).unwrap();
+        place.run(&["index", "album", "--prune"]).await;
+    }
+    assert_eq!(place.ids(), set(&["new/a.jpg", "old/a.jpg"]));
+    place.run(&["index", "album", "--prune", "--exclude", "old"]).await;
+    assert_eq!(place.ids(), set(&["new/a.jpg"]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

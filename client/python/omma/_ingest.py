@@ -42,6 +42,8 @@ _RESPONSE_TIMEOUT = 60.0
 _LOOKUP_TIMEOUT = 40.0
 # Most images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
 _LOOKUP_IMAGES = 250
+# Most lookups of an image that other clients keep changing.
+_MAX_LOOKUPS = 4
 
 _CONFLICT = (
     "the collection has another picture under this id, maybe of another folder: prefix= keeps both, and replace=True "
@@ -238,6 +240,7 @@ class Ingest:
             if stored and not entry.replaces_attributes:
                 for name in set(stored.attributes) - set(image.attributes):
                     image.attributes[name].CopyFrom(stored.attributes[name])
+            image.if_match, image.if_absent = stored.etag if stored else "", not stored
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
             (unchanged if is_same and has_same_attributes and not image.reencode else changed).append(entry)
         with self._lock:
@@ -336,6 +339,9 @@ class Ingest:
             entry = self._window.unanswered.get(response.sequence)
             if entry is None:
                 return
+            if error and error.reason == "IMAGE_CHANGED" and entry.lookups < _MAX_LOOKUPS:
+                self._window.look_up_again(entry)
+                return self._images_read.notify()
             if error:
                 entry.refused_at = entry.refused_at or now
                 delay = refusal_delay(error, entry.refusals, now - entry.refused_at)

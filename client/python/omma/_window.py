@@ -23,6 +23,9 @@ class Entry:
     replaces_attributes: bool
     """Whether to drop the attributes of a stored image with the same id."""
     size: int
+    given: frozenset[str] = frozenset()
+    """Names of the attributes that the caller gave. A lookup adds those of the stored image."""
+    lookups: int = 1
     refusals: int = 0
     refused_at: float | None = None
     """When the server refused the image for the first time."""
@@ -63,7 +66,7 @@ class Window:
             collection=collection, sequence=self._last_sequence, image=image, request_id=new_request_id()
         )
         size = len(image.picture) + 4 * len(image.embedding.values) + _OVERHEAD_BYTES
-        self._read.append(Entry(request, replaces_attributes, size))
+        self._read.append(Entry(request, replaces_attributes, size, frozenset(image.attributes)))
         self._images += 1
         self._bytes += size
 
@@ -102,6 +105,18 @@ class Window:
         """Schedules a retry of an image that the server refused."""
         entry.refusals += 1
         heapq.heappush(self._retry_queue, (time, entry.request.sequence))
+
+    def look_up_again(self, entry: Entry) -> None:
+        """Takes back an image that another client has changed since its lookup. It stays ahead of others with its id."""
+        request, image = entry.request, entry.request.image
+        del self.unanswered[request.sequence]
+        self._busy_ids.remove(image.id)
+        for name in set(image.attributes) - entry.given:
+            del image.attributes[name]
+        self._last_sequence += 1
+        request.sequence, request.request_id = self._last_sequence, new_request_id()
+        entry.lookups += 1
+        self._read.appendleft(entry)
 
     def remove(self, entry: Entry) -> None:
         """Removes an image that is done."""

@@ -182,6 +182,7 @@ class PreconditionError(OmmaError):
     - `NO_ENCODER`: the server has no model for this, for example none that supports text.
     - `VECTOR_SPACE_MISMATCH`: the collection has embeddings of another model, or your own.
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
+    - `IMAGE_CHANGED`: another client has written the image since it was read. See `Collection.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `UPGRADE_PENDING`: some nodes run a version that cannot do this yet.
     """

@@ -94,6 +94,8 @@ class Image:
     """The thumbnail, if it was requested and exists: a JPEG whose shorter side has at most 512 pixels."""
     created: datetime | None = field(default=None, repr=False)
     """When an image with this id was first stored. None if that was before Omma kept it."""
+    etag: str = field(default="", repr=False)
+    """Changes with the picture and the attributes. See `Collection.put_if`."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute. Raises KeyError if the image does not have it."""
@@ -104,7 +106,7 @@ class Image:
         embedding = array("f", image.embedding.values) if image.HasField("embedding") else None
         attributes = attributes_from_proto(image.attributes)
         created = to_datetime(image.create_time) if image.HasField("create_time") else None
-        return Image(image.id, attributes, image.content_digest, embedding, image.thumbnail or None, created)
+        return Image(image.id, attributes, image.content_digest, embedding, image.thumbnail or None, created, image.etag)
 
 
 _Record = TypeVar("_Record", bound=Hit | Image)

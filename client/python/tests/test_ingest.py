@@ -61,6 +61,32 @@ def test_stored_pictures_are_only_sent_to_be_encoded_again(
     assert sent[1:] == [True] * 13
 
 
+def test_an_ingest_undoes_no_write_of_another_client(
+    photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_pictures(tmp_path, {"a.jpg": 1, "b.jpg": 2})
+    photos.put("a.jpg", tmp_path / "a.jpg", price=5, sold=False)
+    look_up = _ingest.Ingest._look_up
+    meanwhile = {"a.jpg": (jpeg(draw(1)), {"price": 7}), "b.jpg": (jpeg(draw(3)), {})}
+
+    def look_up_and_write(ingest: _ingest.Ingest, ids: list[str]) -> Any:
+        stored = look_up(ingest, ids)
+        for id in meanwhile.keys() & ids:
+            photos.put(id, *meanwhile.pop(id))
+        return stored
+
+    monkeypatch.setattr(_ingest.Ingest, "_look_up", look_up_and_write)
+    report = photos.ingest(tmp_path, attributes=lambda id: {"year": 2024}, reencode=True)
+    assert [(failure.id, failure.reason) for failure in report.failed] == [("b.jpg", "ID_CONFLICT")]
+    assert (photos.get("a.jpg").attributes, photos.get("b.jpg").attributes) == ({"price": 7, "year": 2024}, {})
+
+    read = photos.get("a.jpg")
+    assert photos.put_if(read, "a.jpg", tmp_path / "a.jpg", price=8) == "replaced"
+    for stored in (read, None):
+        with pytest.raises(errors.PreconditionError, match="IMAGE_CHANGED"):
+            photos.put_if(stored, "a.jpg", tmp_path / "a.jpg", price=9)
+
+
 def write_pictures(root: Path, pictures: dict[str, int]) -> None:
     for name, number in pictures.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)

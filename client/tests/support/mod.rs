@@ -38,6 +38,8 @@ pub struct Faults {
     pub silent: bool,
     /// Take this many more ingested images. Then leave the stream open without reading it.
     pub stall_after: Option<usize>,
+    /// Another client stores these images just before the next one is ingested.
+    pub meanwhile: Vec<omma_proto::v1::NewImage>,
 }
 
 /// State that the services share.

@@ -385,6 +385,9 @@ impl ImageService for Shared {
 fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -> IngestImagesResponse {
     let mut state = shared.lock();
     let image = request.image.unwrap_or_default();
+    for other in std::mem::take(&mut state.faults.meanwhile) {
+        put_one(&mut state, collection, other, "");
+    }
     state.arrivals.push((image.id.clone(), request.request_id.clone()));
     let tries = *state.tries.entry(image.id.clone()).and_modify(|tries| *tries += 1).or_insert(1);
     let refused = |reason, why: &str| Some(ApiError::new(reason, why).to_rpc_status());

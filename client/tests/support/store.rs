@@ -32,6 +32,12 @@ struct Stored {
     digest: Vec<u8>,
 }
 
+impl Stored {
+    fn etag(&self) -> String {
+        blake3::hash(format!("{self:?}").as_bytes()).to_string()
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Store {
     collections: BTreeMap<String, (Collection, BTreeMap<String, Stored>)>,
@@ -127,6 +133,10 @@ impl Store {
             }
             Some(_) => PutEffect::Replaced,
         };
+        let etag = images.get(&image.id).map(Stored::etag).unwrap_or_default();
+        if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag && effect != PutEffect::Unchanged {
+            return Err(ApiError::new(Reason::ImageChanged, "the image has changed"));
+        }
         images.insert(image.id, stored);
         self.effects.insert(key, effect);
         self.applied += 1;
@@ -139,6 +149,7 @@ impl Store {
             id: id.into(),
             attributes: s.attributes.clone(),
             content_digest: s.digest.clone(),
+            etag: s.etag(),
             embedding: embedding.then(|| Embedding { values: s.embedding.clone() }),
             ..Image::default()
         }))

@@ -11,7 +11,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::METADATA_GROUP;
 use omma_common::retry::Backoff;
 use omma_common::session::Session;
-use omma_proto::internal::v1::{self as node, NoteDeletion};
+use omma_proto::internal::v1::{self as node, RememberRequest};
 use omma_proto::v1 as pb;
 
 use super::filter;
@@ -37,7 +37,7 @@ pub(super) async fn delete_matching_images(
         check_negated(&context, &collection, wanted).await?;
     }
     let Some(identity) = identity else { return delete(&context, &collection, wanted, false).await };
-    let begun = NoteDeletion { collection_uid: collection.entry.uid, ..Default::default() };
+    let begun = RememberRequest { collection_uid: collection.entry.uid, ..Default::default() };
     if let Some(first) = note(&context, &identity, begun).await? {
         let collection = context.collection(Scope::Pinned(&request.collection, first.collection_uid)).await?;
         let now = delete(&context, &collection, wanted, true).await?;
@@ -48,7 +48,7 @@ pub(super) async fn delete_matching_images(
     let (deleted_count, remaining_count) = (Some(answer.deleted_count), answer.remaining_count);
     // The caller must get the counts, even if a retry will not.
     let briefly = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
-    if let Err(error) = note(&briefly, &identity, NoteDeletion { deleted_count, remaining_count, ..begun }).await {
+    if let Err(error) = note(&briefly, &identity, RememberRequest { deleted_count, remaining_count, ..begun }).await {
         tracing::debug!(%error, "the counts of a deletion were not noted");
     }
     Ok(answer)

@@ -264,6 +264,12 @@ mod tests {
 
     fn image() -> pb::NewImage {
         let content = Some(pb::new_image::Content::Picture(vec![0xFF, 0xD8].into()));
-        pb::NewImage { id: "a".into(), content, attributes: [("size".to_owned(), number())].into(), reencode: true }
+        pb::NewImage {
+            id: "a".into(),
+            content,
+            attributes: [("size".to_owned(), number())].into(),
+            reencode: true,
+            ..Default::default()
+        }
     }
 }

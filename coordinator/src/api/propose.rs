@@ -5,7 +5,7 @@ use omma_common::ids::METADATA_GROUP;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{MetadataCommand, MetadataRefusal, NoteDeletion, RequestIdentity};
+use omma_proto::internal::v1::{MetadataCommand, MetadataRefusal, RememberRequest, RequestIdentity};
 use omma_proto::v1 as pb;
 
 use crate::context::Context;
@@ -50,10 +50,10 @@ pub(super) async fn propose(
 pub(super) async fn note(
     context: &Context,
     request: &RequestIdentity,
-    note: NoteDeletion,
-) -> Result<Option<NoteDeletion>, ApiError> {
-    match propose(context, Some(request), Command::NoteDeletion(note)).await?.map(|done| done.first_command) {
-        Ok(Some(Command::NoteDeletion(first))) => Ok(Some(first)),
+    note: RememberRequest,
+) -> Result<Option<RememberRequest>, ApiError> {
+    match propose(context, Some(request), Command::RememberRequest(note)).await?.map(|done| done.first_command) {
+        Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
         // Until the last node is upgraded, requests are not remembered.
         Ok(_) | Err(MetadataRefusal::FeatureLevelTooLow | MetadataRefusal::Invalid) => Ok(None),
         Err(refusal) => Err(other_refusal(refusal)),

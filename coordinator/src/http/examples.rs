@@ -8,7 +8,8 @@ pub(super) const NEW_COLLECTION: &str = r#"{"vector_space": {"id": "my-model", "
 pub(super) const SETTINGS: &str = r#"{"picture_url": "https://pictures.example/{id}", "expiry_attribute": "until"}"#;
 pub(super) const ALIASED: &str = r#"{"collection": "photos-2"}"#;
 pub(super) const IMAGE_BODY: &str = r#"[{"embedding": [0.6, 0.8], "attributes": {"colour": "red", "price": 5, "weight": 0.5,
-    "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}}, {"picture": "/9j/"}]"#;
+    "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}}, {"picture": "/9j/", "if_absent": true},
+    {"picture": "/9j/", "if_match": "a41c07e9"}]"#;
 pub(super) const NEW_IMAGE: &str = r#"[{"id": "a.jpg", "picture": "/9j/", "attributes": {"colour": "red", "price": 5}},
     {"id": "b.jpg", "embedding": [0.6, 0.8]}]"#;
 pub(super) const NEW_IMAGES: &str = r#"{"images": [{"id": "a.jpg", "picture": "/9j/", "attributes": {"colour": "red",
@@ -47,14 +48,14 @@ pub(super) const LINE: &str = r#"[{"line": 1, "id": "a.jpg", "effect": "created"
     "id": "b.jpg", "error": {"code": "INVALID_ARGUMENT", "reason": "INVALID_PICTURE", "message": "picture is damaged",
     "fields": [{"field": "picture", "description": "is damaged"}]}}]"#;
 pub(super) const IMAGE: &str = r#"{"id": "a.jpg", "attributes": {"colour": "red", "price": 5, "weight": 0.5, "sold": false,
-    "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}, "content_digest": "6f659d2b",
+    "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}, "content_digest": "6f659d2b", "etag": "a41c07e9",
     "create_time": "2024-05-01T12:00:00Z", "embedding": [0.6]}"#;
 pub(super) const IMAGES: &str = r#"{"images": [{"id": "a.jpg", "attributes": {"colour": "red", "price": 5, "weight": 0.5,
-    "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}, "content_digest": "6f659d2b",
+    "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}}, "content_digest": "6f659d2b", "etag": "a41c07e9",
     "create_time": "2024-05-01T12:00:00Z", "embedding": [0.6], "thumbnail": "/9j/"}]}"#;
 pub(super) const PAGE_OF_IMAGES: &str = r#"{"images": [{"id": "a.jpg", "attributes": {"colour": "red", "price": 5,
     "weight": 0.5, "sold": false, "tags": ["cat", "dog"], "taken": {"time": "2024-05-01T12:00:00Z"}},
-    "content_digest": "6f659d2b", "create_time": "2024-05-01T12:00:00Z", "embedding": [0.6]}], "next_page_token": "",
+    "content_digest": "6f659d2b", "etag": "a41c07e9", "create_time": "2024-05-01T12:00:00Z", "embedding": [0.6]}], "next_page_token": "",
     "unknown_attributes": ["colur"]}"#;
 pub(super) const DELETED: &str = r#"{"deleted_count": 1}"#;
 pub(super) const DELETED_MATCHING: &str =

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
@@ -33,6 +33,8 @@ pub(super) struct NewImage {
     #[serde(deserialize_with = "bounded::map::<_, _, MAX_ATTRIBUTES>")]
     attributes: BTreeMap<String, Attribute>,
     reencode: bool,
+    if_match: String,
+    if_absent: bool,
 }
 
 /// Decodes a picture from base64; `path` is its field.
@@ -51,7 +53,8 @@ impl NewImage {
             _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
         };
         let attributes = self.attributes.into_iter().map(|(name, Attribute(value))| (name, value)).collect();
-        Ok(pb::NewImage { id: self.id, content, attributes, reencode: self.reencode })
+        let Self { id, reencode, if_match, if_absent, .. } = self;
+        Ok(pb::NewImage { id, content, attributes, reencode, if_match, if_absent })
     }
 }
 
@@ -90,6 +93,22 @@ fn add_attributes<'a>(
     Ok(())
 }
 
+/// Takes over `If-Match: "ETAG"` and `If-None-Match: *`. Other conditions are refused: ignoring them could lose data.
+fn add_condition(image: &mut pb::NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
+    if let Some(value) = headers.get(header::IF_MATCH) {
+        let etag = value.to_str().unwrap_or_default().trim_matches('"');
+        if etag.is_empty() || !etag.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+            return Err(ApiError::field("If-Match", "must be the etag of one image"));
+        }
+        image.if_match = etag.to_owned();
+    }
+    match headers.get(header::IF_NONE_MATCH) {
+        Some(value) if value != "*" => return Err(ApiError::field("If-None-Match", "must be *")),
+        value => image.if_absent |= value.is_some(),
+    }
+    Ok(())
+}
+
 /// The image of a request, whose body is a picture, JSON, or a form with a picture. The query string and the other
 /// fields of the form are attributes.
 fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
@@ -102,6 +121,7 @@ fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
         return Err(ApiError::field("id", "differs from the id in the path: leave it out"));
     }
     image.id = rest_request.id();
+    add_condition(&mut image, &rest_request.headers)?;
     let is_attribute = |(name, _): &&(String, String)| !COMMON_PARAMETERS.contains(&name.as_str());
     add_attributes(&mut image, rest_request.query.iter().filter(is_attribute))?;
     add_attributes(&mut image, rest_request.form.iter().flat_map(|form| &form.texts))?;
@@ -188,6 +208,7 @@ pub(super) async fn put_many(call: Call) -> Answer {
 pub(super) fn image(image: &pb::Image) -> Value {
     let attributes = attributes::to_json(&image.attributes);
     let mut value = json!({ "id": image.id, "attributes": attributes, "content_digest": hex(&image.content_digest) });
+    value["etag"] = json!(image.etag);
     if let Some(embedding) = &image.embedding {
         value["embedding"] = json!(embedding.values);
     }

@@ -13,6 +13,7 @@ mod bad_input;
 mod bench;
 mod browser;
 mod collections;
+mod conditional_puts;
 mod damage;
 mod disk_faults;
 mod every_metric;

@@ -305,7 +305,7 @@ pub mod metadata_command {
         #[prost(message, tag = "21")]
         UpdateCollection(super::UpdateCollection),
         #[prost(message, tag = "22")]
-        NoteDeletion(super::NoteDeletion),
+        RememberRequest(super::RememberRequest),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -449,11 +449,11 @@ impl ::prost::Name for DeleteAlias {
         "/omma.internal.v1.DeleteAlias".into()
     }
 }
-/// Has no effect but that its request is remembered: a deletion by filter, which has many commands in the shard groups. It
-/// is sent before the deletion, and again with the counts. A stream of images through an alias notes its collection in
-/// the same way, without counts. Refused below feature level 3.
+/// Has no effect but that its request is remembered, with the collection that it began with. It is for requests that have many
+/// commands in the shard groups: a stream of images through an alias, and a deletion by filter. The deletion sends it again
+/// with its counts. Refused below feature level 3.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NoteDeletion {
+pub struct RememberRequest {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
     /// Absent until the deletion has finished.
@@ -462,14 +462,14 @@ pub struct NoteDeletion {
     #[prost(uint64, tag = "3")]
     pub remaining_count: u64,
 }
-impl ::prost::Name for NoteDeletion {
-    const NAME: &'static str = "NoteDeletion";
+impl ::prost::Name for RememberRequest {
+    const NAME: &'static str = "RememberRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.NoteDeletion".into()
+        "omma.internal.v1.RememberRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.NoteDeletion".into()
+        "/omma.internal.v1.RememberRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1443,6 +1443,9 @@ pub struct PutRecords {
     /// level 2.
     #[prost(int64, tag = "4")]
     pub put_micros: i64,
+    /// For expected_etag, an image is absent if this attribute has a time that is not after put_micros. May be empty.
+    #[prost(string, tag = "5")]
+    pub expiry_attribute: ::prost::alloc::string::String,
 }
 impl ::prost::Name for PutRecords {
     const NAME: &'static str = "PutRecords";
@@ -1482,6 +1485,10 @@ pub struct PutRecord {
     /// the cluster has feature level 3.
     #[prost(bool, tag = "8")]
     pub new_thumbnail: bool,
+    /// The record is only stored if the image has this etag; empty: if there is no image. Absent until the cluster has feature
+    /// level 4.
+    #[prost(string, optional, tag = "9")]
+    pub expected_etag: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for PutRecord {
     const NAME: &'static str = "PutRecord";
@@ -1620,7 +1627,7 @@ impl ::prost::Name for ForgetOutcomes {
 /// Result of a command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOutcome {
-    /// For a put: the effect of each record.
+    /// For a put: the effect of each record. UNSPECIFIED if the image does not have the expected etag.
     #[prost(enumeration = "super::super::v1::PutEffect", repeated, tag = "1")]
     pub effects: ::prost::alloc::vec::Vec<i32>,
     /// For a delete: number of images that existed.

@@ -2944,6 +2944,9 @@ pub struct Image {
     /// Absent if that was before Omma kept it.
     #[prost(message, optional, tag = "6")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Changes with the attributes, and with the picture or embedding that was put. For NewImage.if_match.
+    #[prost(string, tag = "7")]
+    pub etag: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Image {
     const NAME: &'static str = "Image";
@@ -3224,6 +3227,13 @@ pub struct NewImage {
     /// version of Omma. Without effect on an embedding.
     #[prost(bool, tag = "5")]
     pub reencode: bool,
+    /// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
+    /// its error is IMAGE_CHANGED: read the image again. A put that would change nothing succeeds. Empty: no condition.
+    #[prost(string, tag = "6")]
+    pub if_match: ::prost::alloc::string::String,
+    /// Like if_match, but there must be no image with this id. An image that has expired counts as absent.
+    #[prost(bool, tag = "7")]
+    pub if_absent: bool,
     #[prost(oneof = "new_image::Content", tags = "2, 3")]
     pub content: ::core::option::Option<new_image::Content>,
 }

@@ -51,7 +51,7 @@ impl ShardApi {
             records.iter_mut().for_each(|record| record.create_micros = 0);
         }
         let (dimension, quantization) = (target.dimension, target.quantization);
-        let command = Command::Put(PutRecords { dimension, records, quantization, put_micros });
+        let command = Command::Put(PutRecords { dimension, records, quantization, put_micros, ..Default::default() });
         let (_, applied_index) = shard.propose(&request.request_id, target.collection_uid, command, deadline).await?;
         Ok(ImportRecordsResponse { applied_index })
     }

@@ -20,7 +20,7 @@ use crate::group::state_machine::StateError;
 use crate::images::colours::{self, add_colours};
 use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metadata::feature_level::{ALIASES_AND_TIMES, NEW_THUMBNAILS, REMEMBERED_REQUESTS};
+use crate::metadata::feature_level::{ALIASES_AND_TIMES, CONDITIONAL_PUTS, NEW_THUMBNAILS, REMEMBERED_REQUESTS};
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
@@ -51,14 +51,17 @@ impl ShardApi {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
                 let (dimension, quantization) = (target.dimension, target.quantization);
-                let put = PutRecords { dimension, records, quantization, put_micros: self.put_micros() };
+                let (put_micros, expiry_attribute) = (self.put_micros(), target.expiry_attribute.clone());
+                let put = PutRecords { dimension, records, quantization, put_micros, expiry_attribute };
                 shard.propose_command(self.command(&target, request.request_id, Command::Put(put)), deadline).await?
             }
         };
         let mut effects = outcome.effects.into_iter();
-        let results = ids.into_iter().zip(prepared).map(|(id, prepared)| match prepared {
-            Ok(_) => PutResult { id, effect: effects.next().unwrap_or_default(), error: None },
-            Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()) },
+        let results = ids.into_iter().zip(prepared).map(|(id, prepared)| {
+            match prepared.and_then(|_| effects.next().filter(|effect| *effect != 0).ok_or_else(image_changed)) {
+                Ok(effect) => PutResult { id, effect, error: None },
+                Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()) },
+            }
         });
         Ok(PutImagesResponse { results: results.collect(), applied_index })
     }
@@ -152,7 +155,13 @@ impl RecordBuilder<'_> {
     }
 
     async fn record(&self, position: usize, image: NewImage) -> ApiResult<PutRecord> {
-        let NewImage { id, content, mut attributes, reencode } = image;
+        let NewImage { id, content, mut attributes, reencode, if_match, if_absent } = image;
+        let level = self.node.metadata.current().feature_level;
+        let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
+        if expected_etag.is_some() && level < CONDITIONAL_PUTS {
+            let problem = "some nodes run a version without if_match and if_absent: finish the upgrade first";
+            return Err(ApiError::new(Reason::UpgradePending, problem));
+        }
         let (embedding, thumbnail, content_digest) = match content {
             Some(Content::Embedding(embedding)) => {
                 let mut values = embedding.values;
@@ -167,7 +176,6 @@ impl RecordBuilder<'_> {
             }
             None => return Err(errors::missing("content")),
         };
-        let level = self.node.metadata.current().feature_level;
         let reencoded = reencode && level >= ALIASES_AND_TIMES;
         let new_thumbnail = reencode && level >= NEW_THUMBNAILS && !thumbnail.is_empty();
         let embedding = to_bytes(&embedding);
@@ -180,6 +188,7 @@ impl RecordBuilder<'_> {
             create_micros: 0,
             reencoded,
             new_thumbnail,
+            expected_etag,
         })
     }
 
@@ -209,6 +218,10 @@ impl RecordBuilder<'_> {
             }
         }
     }
+}
+
+fn image_changed() -> ApiError {
+    ApiError::new(Reason::ImageChanged, "another client has stored, changed or deleted the image: read it again")
 }
 
 /// Counts a picture that the encoder refused because it is overloaded.

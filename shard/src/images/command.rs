@@ -1,9 +1,12 @@
 //! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognised.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{ImageCommand, ImageOutcome, ImageRefusal, PutRecord};
+use omma_proto::v1::AttributeValue;
 use prost::Message;
 
 use super::colours::COLOURS;
@@ -54,10 +57,23 @@ fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
 
 fn add_record(hasher: &mut blake3::Hasher, record: &PutRecord) {
     add(hasher, record.id.as_bytes());
-    add(hasher, &record.content_digest);
-    add(hasher, if record.content_digest.is_empty() { &record.embedding } else { &[] });
+    add_sent(hasher, &record.content_digest, &record.embedding, &record.attributes);
+    if let Some(etag) = &record.expected_etag {
+        add(hasher, etag.as_bytes());
+    }
+}
+
+/// Adds what a client has sent of an image: its picture or else its embedding, and its attributes.
+pub(super) fn add_sent(
+    hasher: &mut blake3::Hasher,
+    content_digest: &[u8],
+    embedding: &[u8],
+    attributes: &BTreeMap<String, AttributeValue>,
+) {
+    add(hasher, content_digest);
+    add(hasher, if content_digest.is_empty() { embedding } else { &[] });
     // Two leaders may see slightly different colours, too.
-    let sent = record.attributes.iter().filter(|(name, _)| *name != COLOURS);
+    let sent = attributes.iter().filter(|(name, _)| *name != COLOURS);
     add(hasher, &sent.clone().count().to_le_bytes());
     for (name, value) in sent {
         add(hasher, name.as_bytes());
@@ -105,7 +121,6 @@ mod tests {
     use super::*;
     use crate::images::colours::{self, add_colours};
     use omma_proto::internal::v1::{DeleteRecords, PutRecords};
-    use omma_proto::v1::AttributeValue;
 
     fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
         let mut record = PutRecord {
@@ -126,6 +141,7 @@ mod tests {
         assert_ne!(put(|r| r.id = "b".into()), base);
         assert_ne!(put(|r| r.content_digest = vec![8].into()), base);
         assert_ne!(put(|r| r.attributes.clear()), base);
+        assert_ne!(put(|r| r.expected_etag = Some(String::new())), base);
         assert_eq!(put(|r| add_colours(&mut r.attributes, Some(colours::value(&["red"])))), base, "so are its colours");
         let sent = put(|r| r.content_digest = Bytes::new());
         assert_ne!(sent, base);

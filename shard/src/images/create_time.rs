@@ -29,8 +29,12 @@ pub(super) fn time_or_key(create_micros: i64, key: RecordKey) -> i64 {
 
 /// The time for clients; `None` if it is not known.
 pub(super) fn create_time(create_micros: i64) -> Option<Timestamp> {
-    let nanos = (create_micros.rem_euclid(MICROS) * 1000) as i32;
-    (create_micros >= MIN_TIME).then(|| Timestamp { seconds: create_micros.div_euclid(MICROS), nanos })
+    (create_micros >= MIN_TIME).then(|| timestamp(create_micros))
+}
+
+/// Converts microseconds since 1970.
+pub(super) fn timestamp(micros: i64) -> Timestamp {
+    Timestamp { seconds: micros.div_euclid(MICROS), nanos: (micros.rem_euclid(MICROS) * 1000) as i32 }
 }
 
 /// The position of an image in the order of insertion over all groups. It stays the same when the image gets another record

@@ -13,6 +13,7 @@ mod count;
 mod create_time;
 mod digest;
 pub mod digest_history;
+mod etag;
 mod expiry;
 mod export;
 #[cfg(any(test, fuzzing))]

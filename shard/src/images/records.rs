@@ -6,8 +6,8 @@ use omma_proto::v1::{Embedding, Image};
 
 use super::colours::without_colours;
 use super::create_time::create_time;
-use super::digest;
 use super::keys::{self, RecordKey};
+use super::{digest, etag};
 use crate::format::{message_with_checksum, open, open_embedding, open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, TableView};
@@ -101,6 +101,7 @@ pub(super) fn image(
     let values = if parts.embedding { embedding(table, uid, key)? } else { Some(Vec::new()) };
     let (Some(stored), Some(values)) = (stored, values) else { return Ok(None) };
     Ok(Some(Image {
+        etag: etag::of(&stored, || embedding_bytes(table, uid, key))?,
         id: stored.id,
         attributes: without_colours(stored.attributes),
         content_digest: stored.content_digest.to_vec(),

@@ -23,6 +23,7 @@ use prost::Message;
 
 use super::collection::Collection;
 use super::command::{fingerprint, parts, refused, slot_of_part};
+use super::expiry::Expiry;
 use super::keys::{self, RECORDS_PER_COMMAND, RecordKey};
 use super::records::{count_record, payload, write_record};
 use super::replica_data::ReplicaData;
@@ -213,7 +214,12 @@ impl<'a> PendingChanges<'a> {
             return Ok(refused(ImageRefusal::Dimension));
         }
         let mut effects = Vec::with_capacity(put.records.len());
+        let expiry = Expiry { attribute: put.expiry_attribute, until: create_time::timestamp(put.put_micros) };
         for (position, record) in put.records.into_iter().enumerate() {
+            if !self.meets_condition(uid, &record, &expiry)? {
+                effects.push(PutEffect::Unspecified as i32);
+                continue;
+            }
             // Times a microsecond apart keep the images of a request in order.
             let now = if put.put_micros == 0 { 0 } else { put.put_micros.saturating_add(position as i64) };
             effects.push(self.put_record(uid, keys::record_key(index, position), record, now)? as i32);
@@ -236,7 +242,7 @@ impl<'a> PendingChanges<'a> {
             Some(old) => (PutEffect::Replaced, self.remove_record(uid, old)?),
         };
         // These only tell when the record must be replaced. They are not stored.
-        (record.reencoded, record.new_thumbnail) = (false, false);
+        (record.reencoded, record.new_thumbnail, record.expected_etag) = (false, false, None);
         if record.create_micros == 0 && now != 0 {
             record.create_micros = replaced.unwrap_or(now);
         }

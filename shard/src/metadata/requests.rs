@@ -30,7 +30,7 @@ pub(super) fn repeat(metadata: &mut Metadata, command: &MetadataCommand) -> Opti
     if identity(first) != Some(request) {
         return Some(Err(MetadataRefusal::RequestIdReused));
     }
-    let changed = matches!(&command.command, Some(Command::NoteDeletion(note)) if note.deleted_count.is_some());
+    let changed = matches!(&command.command, Some(Command::RememberRequest(note)) if note.deleted_count.is_some());
     if changed {
         first.command = Some(command.clone());
     }

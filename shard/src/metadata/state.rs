@@ -69,10 +69,10 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => update_collection(metadata, update),
-        Some(Command::NoteDeletion(_)) if metadata.feature_level < REMEMBERED_REQUESTS => {
+        Some(Command::RememberRequest(_)) if metadata.feature_level < REMEMBERED_REQUESTS => {
             Err(MetadataRefusal::FeatureLevelTooLow)
         }
-        Some(Command::NoteDeletion(_)) => without_collection(Ok(false)),
+        Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         None => Err(MetadataRefusal::Invalid),
     }
 }

@@ -153,7 +153,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embedding", "thumbnail", "create_time")
+    __slots__ = ("id", "attributes", "content_digest", "embedding", "thumbnail", "create_time", "etag")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -167,13 +167,15 @@ class Image(_message.Message):
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
+    ETAG_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
     embedding: Embedding
     thumbnail: bytes
     create_time: _timestamp_pb2.Timestamp
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    etag: str
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ...) -> None: ...
 
 class SessionToken(_message.Message):
     __slots__ = ("value",)
@@ -426,7 +428,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode")
+    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -439,12 +441,16 @@ class NewImage(_message.Message):
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     REENCODE_FIELD_NUMBER: _ClassVar[int]
+    IF_MATCH_FIELD_NUMBER: _ClassVar[int]
+    IF_ABSENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     picture: bytes
     embedding: Embedding
     attributes: _containers.MessageMap[str, AttributeValue]
     reencode: bool
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ...) -> None: ...
+    if_match: str
+    if_absent: bool
+    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ...) -> None: ...
 
 class PutResult(_message.Message):
     __slots__ = ("id", "effect", "error")

@@ -69,7 +69,19 @@ class Collection:
         Returns `created`, `replaced` or `unchanged`. Raises InvalidArgumentError if the picture cannot be decoded.
         """
         # Reading and encoding a picture would hold up other tasks.
+        return await self._put(await to_thread(new_image, id, picture, attributes, more))
+
+    async def put_if(
+        self, stored: Image | None, id: str, picture: Picture, attributes: Mapping[str, Any] | None = None, /, **more: Any
+    ) -> Effect:
+        """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
+        none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
+        """
         image = await to_thread(new_image, id, picture, attributes, more)
+        image.if_match, image.if_absent = stored.etag if stored else "", not stored
+        return await self._put(image)
+
+    async def _put(self, image: pb.NewImage) -> Effect:
         request = pb.PutImagesRequest(collection=self.name, images=[image], request_id=new_request_id())
         response = await self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
         self._connection.session.record(response.session_token)
@@ -98,9 +110,8 @@ class Collection:
         - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
           folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
-        - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches go on.
-          Pictures whose embedding changes count as replaced. Attributes that other clients change meanwhile may get their
-          old values back.
+        - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
+          writes go on. Pictures whose embedding changes count as replaced.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
 
         Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also

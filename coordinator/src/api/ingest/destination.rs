@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use omma_common::error::ApiError;
-use omma_proto::internal::v1::NoteDeletion;
+use omma_proto::internal::v1::RememberRequest;
 use omma_proto::v1 as pb;
 use tokio::sync::OnceCell;
 
@@ -72,7 +72,7 @@ impl Destination {
         // Request ids of images only need to be unique for each name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
         let stream = identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
-        let first = note(context, &stream, NoteDeletion { collection_uid, ..Default::default() }).await?;
+        let first = note(context, &stream, RememberRequest { collection_uid, ..Default::default() }).await?;
         self.uid.store(first.map_or(collection_uid, |first| first.collection_uid), Ordering::SeqCst);
         self.confirm();
         Ok(())

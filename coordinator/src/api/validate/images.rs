@@ -11,9 +11,11 @@ use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{AttributeValue, NewImage};
 use prost::Message;
 
-use super::{all, at_most, count, image_id, named};
+use super::{all, at_most, bytes_at_most, count, image_id, named};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
+
+const MAX_ETAG_BYTES: usize = 64;
 
 /// Checks the images of one put: each image, and that their ids differ. Normalises embeddings.
 pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &Limits) -> Result<(), ApiError> {
@@ -45,6 +47,10 @@ pub(crate) fn image(
     attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
     list_strings(&format!("{path}.attributes"), &image.attributes, limits)?;
     name_lengths(&format!("{path}.attributes"), &image.attributes)?;
+    bytes_at_most(&format!("{path}.if_match"), image.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
+    if image.if_absent && !image.if_match.is_empty() {
+        return Err(ApiError::field(format!("{path}.if_absent"), "cannot be combined with if_match"));
+    }
     match &mut image.content {
         None => Err(ApiError::field(path, "has neither a picture nor an embedding")),
         Some(Content::Picture(bytes)) => picture(&format!("{path}.picture"), bytes, limits),

@@ -1,5 +1,6 @@
 //! Adds deletes to the changes, and looks up what is changed or stored.
 
+use bytes::Bytes;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRefusal, PutRecord, StoredCollection, StoredRecord};
 
@@ -8,9 +9,10 @@ use crate::group::state_machine::StateError;
 use crate::images::collection::{data_bytes, dropped};
 use crate::images::command::refused;
 use crate::images::create_time::time_or_key;
+use crate::images::expiry::Expiry;
 use crate::images::keys::{self, RECORDS_PER_COMMAND, RecordKey};
 use crate::images::records::{count_record, embedding_bytes, key_of, record, thumbnail};
-use crate::images::retry;
+use crate::images::{etag, retry};
 
 impl PendingChanges<'_> {
     pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
@@ -105,6 +107,22 @@ impl PendingChanges<'_> {
         }
     }
 
+    fn embedding(&self, uid: u64, key: RecordKey) -> Result<Option<Bytes>, StateError> {
+        match self.records.get(&(uid, key)) {
+            Some(changed) => Ok(changed.as_ref().map(|new| new.embedding.clone())),
+            None => embedding_bytes(&self.data.table, uid, key),
+        }
+    }
+
+    /// Whether the stored image is the one that `record` expects. A record that changes nothing undoes nothing either.
+    pub(super) fn meets_condition(&self, uid: u64, record: &PutRecord, expiry: &Expiry) -> Result<bool, StateError> {
+        let Some(expected) = &record.expected_etag else { return Ok(true) };
+        let Some(key) = self.key_of(uid, &record.id)? else { return Ok(expected.is_empty()) };
+        let stored = self.record(uid, key)?.filter(|stored| !expiry.includes(&stored.attributes));
+        let Some(stored) = stored else { return Ok(expected.is_empty()) };
+        Ok(etag::of(&stored, || self.embedding(uid, key))? == *expected || self.is_unchanged(uid, key, record)?)
+    }
+
     /// Whether the record under `key` has the same content as `record`.
     pub(super) fn is_unchanged(&self, uid: u64, key: RecordKey, record: &PutRecord) -> Result<bool, StateError> {
         let is_same = |s: StoredRecord| s.attributes == record.attributes && s.content_digest == record.content_digest;
@@ -113,18 +131,13 @@ impl PendingChanges<'_> {
         if !is_same || (!record.content_digest.is_empty() && !record.reencoded) {
             return Ok(is_same);
         }
-        let (table, pending) = (&self.data.table, self.records.get(&(uid, key)).and_then(Option::as_ref));
-        let embedding = match pending {
-            Some(new) => Some(new.embedding.clone()),
-            None => embedding_bytes(table, uid, key)?,
-        };
-        let is_same = embedding.is_some_and(|embedding| embedding == record.embedding);
+        let is_same = self.embedding(uid, key)?.is_some_and(|embedding| embedding == record.embedding);
         if !is_same || !record.new_thumbnail {
             return Ok(is_same);
         }
-        Ok(match pending {
+        Ok(match self.records.get(&(uid, key)).and_then(Option::as_ref) {
             Some(new) => new.thumbnail == record.thumbnail,
-            None => thumbnail(table, uid, key)? == record.thumbnail,
+            None => thumbnail(&self.data.table, uid, key)? == record.thumbnail,
         })
     }
 }

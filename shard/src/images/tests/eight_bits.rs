@@ -26,7 +26,11 @@ fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)
     let quantization = Quantization::I8.into();
     let records = items.iter().map(record).collect();
     let dimension = WIDE_DIMENSION as u32;
-    apply(state, index, Command::Put(PutRecords { dimension, quantization, records, put_micros: 0 }));
+    apply(
+        state,
+        index,
+        Command::Put(PutRecords { dimension, quantization, records, put_micros: 0, ..Default::default() }),
+    );
 }
 
 /// Recall@10 with most images in the graph, and more unindexed ones than candidates from the graph.

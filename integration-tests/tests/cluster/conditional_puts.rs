@@ -1,0 +1,107 @@
+//! Puts with `if_match` and `if_absent` undo no write of another client.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
+use omma_client::attributes::integer;
+use omma_integration_tests::client::{Client, request_id, retrying, vector_image};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::*;
+use tonic_types::RpcStatusExt;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The effect of a put, which is repeated until it has an outcome; `None` if its condition does not hold.
+async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Option<PutEffect>> {
+    let request = PutImagesRequest { collection: collection.into(), images: vec![image], request_id: request_id() };
+    let send = || retrying("PutImages", PATIENCE, || async { client.images().put_images(request.clone()).await });
+    let result = send().await?.into_inner().results.remove(0);
+    let again = send().await?.into_inner().results.remove(0);
+    ensure!((result.effect, result.error.is_some()) == (again.effect, again.error.is_some()), "{result:?} {again:?}");
+    let Some(error) = &result.error else { return Ok(Some(result.effect())) };
+    ensure!(error.get_details_error_info().is_some_and(|info| info.reason == "IMAGE_CHANGED"), "{error:?}");
+    Ok(None)
+}
+
+/// Adds 1 to the attribute `name` of an image, and keeps its other attributes.
+async fn increment(client: &Client, name: &str) -> Result<()> {
+    loop {
+        let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?;
+        let if_absent = stored.is_none();
+        let Image { mut attributes, etag: if_match, .. } = stored.unwrap_or_default();
+        let count = match attributes.get(name).and_then(|value| value.kind.as_ref()) {
+            Some(Kind::IntegerValue(count)) => *count,
+            _ => 0,
+        };
+        attributes.insert(name.to_owned(), integer(count + 1));
+        let image = NewImage { attributes, if_match, if_absent, ..vector_image("a", vec![1.0, 0.0]) };
+        if put(client, "counted", image).await?.is_some() {
+            return Ok(());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
+    const ROUNDS: i64 = 12;
+    let cluster = Cluster::start(ClusterOptions::named("conditional_puts")).await?;
+    let client = &cluster.client()?;
+    client.create("counted", Some(2)).await?;
+    let (names, cluster) = (["w", "x", "y", "z"], &cluster);
+    let write = |name| async move {
+        for round in 0..ROUNDS {
+            increment(client, name).await?;
+            match (name, round) {
+                ("w", 2) => {
+                    let request = SetGroupCountRequest { group_count: 1, ..Default::default() };
+                    client.cluster().set_group_count(request).await?;
+                }
+                ("w", 6) => cluster.kill(0)?,
+                _ => {}
+            }
+        }
+        anyhow::Ok(())
+    };
+    try_join_all(names.map(write)).await?;
+    let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?.context("it is gone")?;
+    ensure!(stored.attributes == names.map(|name| (name.to_owned(), integer(ROUNDS))).into(), "{stored:?}");
+    cluster.restart(0)?;
+    cluster.wait_caught_up(PATIENCE).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
+    let client = Cluster::shared().await?.client()?;
+    client.create("conditions", Some(2)).await?;
+    let update = UpdateCollectionRequest {
+        name: "conditions".into(),
+        expiry_attribute: Some("until".into()),
+        ..Default::default()
+    };
+    client.collections().update_collection(update).await?;
+    let put = |image| put(&client, "conditions", image);
+    let image = |x, etag: &str| NewImage {
+        if_match: etag.into(),
+        if_absent: etag.is_empty(),
+        ..vector_image("a", vec![x, 1.0])
+    };
+    let etag = async || anyhow::Ok(client.get("conditions", "a").await?.context("it is gone")?.etag);
+
+    ensure!(put(image(1.0, "0")).await?.is_none() && put(image(1.0, "")).await? == Some(PutEffect::Created));
+    ensure!(put(image(1.0, "")).await? == Some(PutEffect::Unchanged) && put(image(2.0, "")).await?.is_none());
+    let first = etag().await?;
+    ensure!(put(image(2.0, &first)).await? == Some(PutEffect::Replaced));
+    ensure!(put(image(3.0, &first)).await?.is_none(), "the etag covers an embedding that was put");
+
+    let past = AttributeValue { kind: Some(Kind::TimestampValue(Default::default())) };
+    ensure!(
+        put(NewImage { attributes: [("until".into(), past)].into(), ..image(2.0, &etag().await?) }).await?.is_some()
+    );
+    ensure!(put(image(4.0, "")).await?.is_some(), "an image that has expired is absent");
+    let last = etag().await?;
+    client.delete("conditions", &["a"]).await?;
+    ensure!(put(image(4.0, &last)).await?.is_none(), "a deleted image does not come back");
+    Ok(())
+}
