@@ -9,6 +9,7 @@ use omma_client::filter::{all_of, not};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_common::models::SENTENCES_ADVICE;
+use omma_common::retry::Backoff;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -22,6 +23,7 @@ use crate::metrics::ENCODE_SECONDS;
 use crate::node_client::NodeRequest;
 use crate::router::GroupReader;
 use crate::scatter::merge::EncodedQuery;
+use crate::scatter::retry_budget::MAX_RETRY_TIME;
 
 /// After this time without an answer, another node is asked as well: the first may be frozen.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -122,13 +124,17 @@ impl TargetResolver<'_> {
         let nodes = cluster.by_preference(&map, METADATA_GROUP);
         let text = format!("no shard node is known that could encode the {what}");
         let mut last = ApiError::new(Reason::NodeUnreachable, text);
-        // Nodes are called a second time only if none could be reached: a call at the end of a connection's lifetime
-        // fails with the connection.
-        let (mut untried, mut again) = (nodes.iter(), nodes.iter());
-        let mut tries = FuturesUnordered::new();
+        let (mut untried, mut tries) = (nodes.iter(), FuturesUnordered::new());
+        let (mut backoff, mut until) = (Backoff::in_cluster(), None);
         let encoded = loop {
-            let unreached = tries.is_empty() && last.reason == Reason::NodeUnreachable;
-            match untried.next().or_else(|| if unreached { again.next() } else { None }) {
+            // At the end of a connection's lifetime, all calls fail until its client has noticed that.
+            if untried.len() == 0 && tries.is_empty() && last.reason == Reason::NodeUnreachable {
+                let until = *until.get_or_insert_with(|| self.0.context.deadline.within(MAX_RETRY_TIME));
+                if backoff.sleep(until).await {
+                    untried = nodes.iter();
+                }
+            }
+            match untried.next() {
                 Some(node) => {
                     let call = node.call(self.0.context.deadline, request.clone());
                     tries.push(call.map_ok(move |encoded| -> (_, EncodedQuery) { (node, encoded.into()) }));

@@ -8,7 +8,7 @@ use omma_common::deadline::Deadline;
 use tokio::sync::watch;
 
 /// Longest time of retries: a replica may be starting or catching up.
-const MAX_RETRY_TIME: Duration = Duration::from_secs(5);
+pub(crate) const MAX_RETRY_TIME: Duration = Duration::from_secs(5);
 /// With partial answers allowed, how much longer unavailable groups are retried after all others have answered.
 const GRACE: Duration = Duration::from_millis(200);
 

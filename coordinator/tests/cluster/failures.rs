@@ -226,6 +226,19 @@ async fn pictures_are_encoded_by_any_working_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_search_by_picture_outlasts_connections_that_fail_several_times() {
+    let (cluster, mut clients) = ready().await;
+    let set_down = |down| (1..=3).for_each(|node| cluster.control(node).down.store(down, Ordering::SeqCst));
+    set_down(true);
+    let recover = async {
+        until("a node was asked three times", async || cluster.control(1).encodes.load(Ordering::SeqCst) >= 3).await;
+        set_down(false);
+    };
+    let any = |r: &mut pb::SearchRequest| r.consistency = pb::Consistency::Any as i32;
+    tokio::join!(clients.find(Target::Picture(Bytes::from_static(&[1, 2, 3, 4])), any), recover).0.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_search_by_picture_does_not_wait_for_a_frozen_node() {
     let (cluster, mut clients) = ready().await;
     // Longer than any request may take, so that each answer comes from the other nodes.
