@@ -7,7 +7,7 @@ use std::time::Duration;
 use omma_common::admin::Probes;
 use omma_common::limits::{
     DEFAULT_DEADLINE_SECONDS, DEFAULT_MAX_PICTURE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_COLLECTIONS,
-    MAX_ID_BYTES, MAX_IDS, MAX_K, MAX_LIST_STRINGS, MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
+    MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS, MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
 };
 use omma_common::rpc::InProcess;
 use omma_common::serve::ConnectionLimits;
@@ -15,8 +15,9 @@ use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
 use crate::access::JwtConfig;
 
-/// Smallest limit of a message's bytes: any request without pictures or embeddings fits.
-const MIN_MESSAGE_BYTES: usize = 64 << 10;
+/// Smallest limit of a message's bytes: any one image of a backup fits, with a thumbnail of 1 MiB, and so do the most ids
+/// that a request may have.
+const MIN_MESSAGE_BYTES: usize = 2 << 20;
 /// Smallest memory for requests, in MiB. One client may use half of it, which must hold the largest message and its
 /// answer.
 const MIN_REQUEST_MEMORY_MIB: usize = (4 * MAX_MESSAGE_BYTES) >> 20;
@@ -124,7 +125,7 @@ pub struct Limits {
     /// Largest accepted picture, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = DEFAULT_MAX_PICTURE_BYTES)]
     pub max_picture_bytes: usize,
-    /// Largest message, in bytes.
+    /// Largest message, in bytes. At least 2 MiB, which a restore may need.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_MESSAGE_BYTES,
           value_parser = within(MIN_MESSAGE_BYTES, MAX_MESSAGE_BYTES))]
     pub max_message_bytes: usize,
@@ -137,9 +138,6 @@ pub struct Limits {
     /// Most images per PutImages request.
     #[arg(long, value_name = "IMAGES", default_value_t = MAX_PUT_IMAGES, value_parser = within(1, MAX_PUT_IMAGES))]
     pub max_put_images: usize,
-    /// Most ids per request that gets or deletes images. `omma index` needs 250, and the default for `--prune`.
-    #[arg(long, value_name = "IDS", default_value_t = MAX_IDS, value_parser = within(1, MAX_IDS))]
-    pub max_ids: usize,
     /// Longest id of a new image, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ID_BYTES, value_parser = within(1, MAX_ID_BYTES))]
     pub max_id_bytes: usize,
@@ -215,7 +213,8 @@ mod tests {
     #[test]
     fn bounds_can_be_lowered_and_not_raised() {
         assert_eq!(parse(&["--max-k", "7"]).unwrap().limits, Limits { max_k: 7, ..Limits::default() });
-        for [flag, bad] in [["--max-k", "1001"], ["--max-k", "0"], ["--max-queries", "x"], ["--max-message-bytes", "9"]]
+        for [flag, bad] in
+            [["--max-k", "1001"], ["--max-k", "0"], ["--max-queries", "x"], ["--max-message-bytes", "2097151"]]
         {
             let error = parse(&[flag, bad]).unwrap_err().to_string();
             assert!(error.contains(flag) && error.contains("are allowed"), "{error}");
@@ -226,8 +225,8 @@ mod tests {
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
         const SIZES: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
-        const COUNTS: [&str; 8] =
-            ["REQUESTS", "CONNECTIONS", "IMAGES", "IDS", "QUERIES", "ATTRIBUTES", "STRINGS", "COLLECTIONS"];
+        const COUNTS: [&str; 7] =
+            ["REQUESTS", "CONNECTIONS", "IMAGES", "QUERIES", "ATTRIBUTES", "STRINGS", "COLLECTIONS"];
         let (table, mut limits) = (include_str!("../../SECURITY.md"), 0);
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();

@@ -23,7 +23,7 @@ pub(super) async fn delete_images(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteImagesRequest>,
 ) -> Result<pb::DeleteImagesResponse, ApiError> {
-    validate::image_ids(&request.ids, &context.coordinator.limits)?;
+    validate::image_ids(&request.ids)?;
     let write = WriteId::new(&context, &request.collection, &request.request_id)?;
     let mut pending = request.ids.clone();
     pending.sort_unstable();

@@ -41,7 +41,7 @@ pub(super) async fn batch_get_images(
     collection: Arc<Collection>,
     request: Arc<pb::BatchGetImagesRequest>,
 ) -> Result<pb::BatchGetImagesResponse, ApiError> {
-    validate::image_ids(&request.ids, &context.coordinator.limits)?;
+    validate::image_ids(&request.ids)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
     Ok(pb::BatchGetImagesResponse { images: images(reader, &request).await? })

@@ -9,7 +9,7 @@ use std::any::Any;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
-use omma_common::limits::MAX_PICTURE_URL_BYTES;
+use omma_common::limits::{MAX_IDS, MAX_PICTURE_URL_BYTES};
 use omma_proto::v1 as pb;
 
 pub(crate) use self::images::{attribute, attributes, embedding, image, image_count, images, new_id, picture};
@@ -119,8 +119,8 @@ pub(crate) fn part_count(request: &dyn Any, limits: &Limits) -> Result<(), ApiEr
 }
 
 /// Checks the ids of one get or delete.
-pub(crate) fn image_ids(ids: &[String], limits: &Limits) -> Result<(), ApiError> {
-    count("ids", ids.len(), "max-ids", limits.max_ids)?;
+pub(crate) fn image_ids(ids: &[String]) -> Result<(), ApiError> {
+    count("ids", ids.len(), "ids", MAX_IDS)?;
     all(ids.iter().enumerate().map(|(i, id)| image_id(&format!("ids[{i}]"), id)))
 }
 
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_exceeded_limit_and_its_value() {
-        let limits = Limits { max_k: 5, max_queries: 2, max_put_images: 1, max_ids: 1, max_id_bytes: 3, ..limits() };
+        let limits = Limits { max_k: 5, max_queries: 2, max_put_images: 1, max_id_bytes: 3, ..limits() };
         let limits = Limits { max_attributes: 1, max_attribute_bytes: 20, max_list_strings: 2, ..limits };
         let attributes = |names: &[&str]| {
             let value = AttributeValue { kind: Some(Kind::BoolValue(true)) };
@@ -175,12 +175,12 @@ mod tests {
         let strings =
             AttributeValue { kind: Some(Kind::StringListValue(StringList { values: vec![String::new(); 3] })) };
         let strings = super::images::list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
-        let (good, ids) = (with_embedding("a", &[1.0, 0.0]), ["a".to_owned(), "b".to_owned()]);
+        let (good, ids) = (with_embedding("a", &[1.0, 0.0]), vec!["a".to_owned(); MAX_IDS + 1]);
         for (outcome, name, value) in [
             (k("k", 6, &limits).map(drop), "max-k", "5"),
             (query_count(3, &limits), "max-queries", "2"),
             (image_count(&[good.clone(), good.clone()], &limits), "max-put-images", "1"),
-            (image_ids(&ids, &limits), "max-ids", "1"),
+            (image_ids(&ids), "ids", "1000"),
             (new_id("id", "abcd", &limits), "max-id-bytes", "3"),
             (new_id("id", &"x".repeat(300), &limits), "max-id-bytes", "3"),
             (image_id("id", &"x".repeat(300)), "id bytes", "256"),

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{ListOptions, Omma};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_DIMENSION};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed};
-use omma_proto::v1::{Alias, Collection, CountImagesResponse, Image};
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{Alias, AttributeValue, BackupImage, Collection, CountImagesResponse, Image};
 use prost_reflect::{DescriptorPool, DynamicMessage};
 use rand::RngExt;
 
@@ -41,7 +43,7 @@ async fn what_was_accepted_is_restored() -> Result<()> {
     backups.succeed(&source, &["backup", "--all", "--to", &all]).await?;
     drop(source);
 
-    let lower = ["--max-attributes=1", "--max-attribute-bytes=9", "--max-id-bytes=1", "--max-message-bytes=131072"];
+    let lower = ["--max-attributes=1", "--max-attribute-bytes=9", "--max-id-bytes=1"];
     let options = ClusterOptions::single("restorable_target").coordinator_flags(&lower);
     let target = Cluster::start(ClusterOptions { groups: 3, ..options }).await?;
     let omma = connect(&target).await?;
@@ -57,6 +59,29 @@ async fn what_was_accepted_is_restored() -> Result<()> {
         }
         ensure!(omma.list_aliases().await? == aliases);
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let backups = Backups::in_folder(folder.path());
+    let options = ClusterOptions::single("restorable_largest").coordinator_flags(&["--max-message-bytes=2097152"]);
+    let cluster = Cluster::start(options).await?;
+    let (omma, place) = (connect(&cluster).await?, backups.place("a")?);
+    let collection = cluster.client()?.create("a", Some(MAX_DIMENSION)).await?;
+    let text = AttributeValue { kind: Some(Kind::StringValue("x".repeat(MAX_ATTRIBUTE_BYTES - 16))) };
+    let image = BackupImage {
+        embedding: (0..MAX_DIMENSION).flat_map(|n| f32::from(n == 0).to_le_bytes()).collect(),
+        attributes: [("a".to_owned(), text)].into(),
+        thumbnail: vec![7; 1 << 20],
+        ..BackupImage::default()
+    };
+    for id in ["1", "2", "3"] {
+        omma.restore_images(&collection, vec![BackupImage { id: id.into(), ..image.clone() }]).await?;
+    }
+    backups.succeed(&cluster, &["backup", "a", "--to", &place]).await?;
+    ensure!(backups.succeed(&cluster, &["restore", "--from", &place, "--as", "b"]).await?["images"] == 3);
     Ok(())
 }
 
