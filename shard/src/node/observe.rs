@@ -36,6 +36,8 @@ impl Node {
         let stats = blocking(move || states.iter().map(|s| s.stats()).collect::<Vec<_>>()).await;
         // A leader encodes the pictures of its group.
         let can_encode = self.model_mismatch().is_none();
+        // The metadata have no graph, so their replica tells the planner whether the model alone is right.
+        replicas.iter_mut().take(1).for_each(|metadata| metadata.may_lead = can_encode);
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
             replica.applied_index = stats.applied;
             replica.may_lead = can_encode && stats.unindexed <= max_unindexed;

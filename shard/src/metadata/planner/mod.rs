@@ -83,7 +83,8 @@ pub(crate) struct GroupView {
     pub(crate) learners: BTreeSet<NodeId>,
     /// Members that answer and have caught up.
     pub(crate) ready: BTreeSet<NodeId>,
-    /// Ready members that would accept images as the leader: their graphs are not far behind.
+    /// Ready members that would accept images as the leader: they have the cluster's model, and their graphs are not far
+    /// behind. In the metadata group only the model counts.
     pub(crate) fit_to_lead: BTreeSet<NodeId>,
     /// Number of images.
     pub(crate) images: u64,
@@ -145,7 +146,7 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     steps.extend(view.groups.get(&METADATA_GROUP).and_then(|members| members::next(view, members)));
     steps.extend(view.metadata.nodes.iter().filter_map(|node| next_for_leaving_node(view, node)));
     // This also happens while moves are paused: it copies nothing, and writes wait for it.
-    steps.extend(leadership::leave_full_disk(view));
+    steps.extend(leadership::leave_refusing_node(view));
     match map_repair::begin(view) {
         Some(step) => steps.push(step),
         None if view.metadata.moves_paused => {}
