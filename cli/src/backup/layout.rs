@@ -1,4 +1,4 @@
-//! Names of the files and folders of backups. They are the same on a disk and in a bucket.
+//! Names of the files and folders of backups, on a disk and in a bucket.
 //!
 //! ```text
 //! of one collection     of all collections         a series, for --keep
@@ -7,9 +7,12 @@
 //! manifest.json
 //! ```
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::SystemTime;
 
 use omma_common::ids::check_collection_name;
+
+use super::location::BackupLocation;
 
 /// The manifest of a whole backup. It is written last and deleted first.
 pub(super) const MANIFEST: &str = "manifest.json";
@@ -22,8 +25,13 @@ pub(super) fn group_manifest(group: u32) -> String {
     format!("group-{group}.json")
 }
 
-pub(super) fn part(group: u32, number: usize) -> String {
-    format!("group-{group}-{number:05}.part")
+/// The name of a new part. A bucket has no lock, so there the name ends with a random number: no run overwrites a part that
+/// the manifest of another one names.
+pub(super) fn part(location: &BackupLocation, group: u32, number: usize) -> String {
+    match location {
+        BackupLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
+        BackupLocation::Bucket { .. } => format!("group-{group}-{number:05}-{}.part", RandomState::new().hash_one(())),
+    }
 }
 
 /// The folder of one collection in a backup of all; `None` if no collection can have this name.
@@ -59,7 +67,7 @@ pub(super) fn is_temporary(name: &str) -> bool {
 fn is_file(name: &str) -> bool {
     match name.strip_prefix("group-").and_then(|rest| rest.split_once('.')) {
         Some((group, "json")) => is_number(group),
-        Some((numbers, "part")) => numbers.split_once('-').is_some_and(|(a, b)| is_number(a) && is_number(b)),
+        Some((numbers, "part")) => numbers.contains('-') && numbers.splitn(3, '-').all(is_number),
         _ => [MANIFEST, ORIGIN].contains(&name),
     }
 }
@@ -77,7 +85,9 @@ mod tests {
     #[test]
     fn files_of_backups_are_told_from_all_others() {
         let folder = collection_folder("photos-1").unwrap();
-        for file in [MANIFEST.to_owned(), ORIGIN.to_owned(), group_manifest(12), part(3, 123_456)] {
+        let [disk, bucket] = ["a", "s3://abc"].map(|place| BackupLocation::parse(place.as_ref()).unwrap());
+        assert_ne!(part(&bucket, 3, 0), part(&bucket, 3, 0));
+        for file in [MANIFEST.into(), ORIGIN.into(), group_manifest(12), part(&disk, 3, 123_456), part(&bucket, 3, 0)] {
             for path in [file.clone(), format!("{file}#1"), format!("{folder}/{file}"), format!("{folder}/{file}#2")] {
                 assert!(is_written(&path), "{path}");
             }

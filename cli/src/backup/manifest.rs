@@ -96,6 +96,15 @@ pub(crate) async fn write(store: &Store, name: &str, manifest: &impl Serialize) 
     Ok(store.write(name, encode(manifest).map_err(CliError::Failed)?).await?)
 }
 
+/// Writes the manifest of a whole backup. Of two runs in one place, only the first to get here succeeds.
+pub(crate) async fn finish(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
+    if store.create(MANIFEST, encode(manifest).map_err(CliError::Failed)?).await? {
+        return Ok(());
+    }
+    let place = &store.location;
+    Err(CliError::Failed(format!("another backup was finished in {place} meanwhile: choose another destination")))
+}
+
 /// Encodes a manifest as JSON, after a line with its checksum.
 fn encode(manifest: &impl Serialize) -> Result<Vec<u8>, String> {
     let json = serde_json::to_string_pretty(manifest).map_err(|e| e.to_string())?;
@@ -125,6 +134,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::backup::{BackupLocation, Purpose};
 
     /// As the first version wrote it.
     fn first_version() -> Value {
@@ -150,6 +160,19 @@ mod tests {
             assert!(decode::<Finished>(&flipped).is_err(), "byte {at}");
         }
         (0..whole.len()).for_each(|length| assert!(decode::<Finished>(&whole[..length]).is_err(), "{length} bytes"));
+    }
+
+    #[tokio::test]
+    async fn only_the_first_of_two_runs_finishes() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(BackupLocation::Folder(dir.path().to_owned()), Purpose::Writing).await.unwrap();
+        let first: Manifest = serde_json::from_value(first_version()).unwrap();
+        let runs = [1, 2].map(|images| Manifest { images, ..first.clone() });
+        let (a, b) = tokio::join!(finish(&store, &runs[0]), finish(&store, &runs[1]));
+        let winner = &runs[usize::from(b.is_ok())];
+        assert!(a.and(b).unwrap_err().to_string().contains("another backup"));
+        assert_eq!(finished(&store).await.unwrap(), Some(Finished::Collection(winner.clone())));
+        finish(&store, winner).await.expect("a request whose answer was lost is repeated");
     }
 
     #[test]

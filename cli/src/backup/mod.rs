@@ -26,7 +26,7 @@ pub(crate) use location::{BackupLocation, is_bucket};
 use manifest::{GroupManifest, Manifest};
 pub(crate) use restore::{RestoreArgs, run as run_restore};
 use series::Origin;
-pub(crate) use store::{Purpose, Store, StoreError, other_endpoint};
+pub(crate) use store::{ObjectInfo, Purpose, Store, StoreError, other_endpoint};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true))]

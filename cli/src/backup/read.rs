@@ -92,10 +92,10 @@ impl Source<'_> {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
                 images += 1;
-                let name = layout::part(group_id, parts.len());
+                let name = || layout::part(&self.store.location, group_id, parts.len());
                 let part = match writer {
                     Some(part) => part,
-                    None => writer.insert(PartWriter::create(self.store, name).await?),
+                    None => writer.insert(PartWriter::create(self.store, name()).await?),
                 };
                 part.add(&encoded).await?;
             }

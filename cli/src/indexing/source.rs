@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::ids::{id_of, id_of_url};
-use super::kind;
+use super::kind::{self, Kind};
 use super::left_out::LeftOutReason;
 use super::origin::Origin;
 use super::picture_file::{FileSelection, Listing, PictureFile, Stamp, list_files, list_selected, real_parent};
+use super::tally::Failure;
 use super::web::WebClient;
-use crate::backup::{BackupLocation, Purpose, Store, is_bucket, other_endpoint};
+use crate::backup::{BackupLocation, ObjectInfo, Purpose, Store, is_bucket, other_endpoint};
 use crate::exit::{CliError, blocking};
 use crate::http_client::without_password;
 
@@ -109,8 +110,7 @@ impl Source {
                     return Err(CliError::Failed(format!("there are no objects below {url}/: {why}")));
                 }
                 for object in objects {
-                    let stamp = Stamp { bytes: object.bytes, modified: object.modified };
-                    add_object(&mut listing, selection, &url, Path::new(&object.name), stamp);
+                    add_object(&mut listing, selection, &url, &object);
                 }
                 listing.finish()
             }
@@ -141,19 +141,28 @@ impl Source {
 }
 
 /// Adds an object of a bucket. Only its name says what it is: a request for each object would take long.
-fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, name: &Path, stamp: Stamp) {
-    let text = name.to_string_lossy();
+fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, object: &ObjectInfo) {
+    let (text, name) = (&object.name, Path::new(&object.name));
+    let stamp = Stamp { bytes: object.bytes, modified: object.modified };
     let parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
     let mut excluded = parents.filter_map(|folder| Some((folder, selection.exclude.reason(folder, folder, true)?)));
     if let Some((path, why)) = excluded.next().or_else(|| Some((name, selection.exclude.reason(name, name, false)?))) {
         return listing.left_out.add(why, &path.to_string_lossy());
     }
-    // Some programs leave empty objects as marks for folders.
-    if stamp.bytes > 0 {
-        let path = format!("{bucket}/{text}").into();
-        let file = PictureFile { id: String::new(), path, name: name.into(), stamp };
+    let file = PictureFile { id: String::new(), path: format!("{bucket}/{text}").into(), name: name.into(), stamp };
+    if object.has_odd_key() {
+        // `id_of` would give `a//b` the id of `a/b`.
+        let id = id_of_url(&selection.prefix, text);
+        listing.others.push(id.clone());
+        if stamp.bytes > 0 && kind::of_name(name) != Kind::Other {
+            let reason = "its key has \"//\", a part \".\" or \"..\", or a control character: rename it".to_owned();
+            listing.failures.push(Failure { id: id.clone(), reason });
+            listing.unopened.push(PictureFile { id, ..file });
+        }
+    } else if stamp.bytes > 0 {
         listing.add(kind::of_name(name), &selection.prefix, name, file);
     } else {
+        // Some programs leave empty objects as marks for folders.
         listing.others.push(id_of(&selection.prefix, name));
     }
 }
@@ -228,7 +237,7 @@ mod tests {
         for (name, bytes) in
             [("a/b.jpg", 5), ("a", 0), ("0123", 5), ("a/drafts/c.jpg", 5), ("n.txt", 5), ("f.mp4", 5), ("x.avif", 5)]
         {
-            add_object(&mut listing, &selection, "s3://abc", Path::new(name), Stamp { bytes, modified: 1 });
+            add_object(&mut listing, &selection, "s3://abc", &ObjectInfo { name: name.into(), bytes, modified: 1 });
         }
         let files: Vec<_> = listing.files.iter().map(|file| (file.id.as_str(), file.path.to_str().unwrap())).collect();
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);

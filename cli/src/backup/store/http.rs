@@ -10,6 +10,7 @@ use omma_common::tls::Plaintext;
 use tokio::sync::Semaphore;
 use url::Url;
 
+use super::odd_keys;
 use crate::http_client::{HttpClient, Settings};
 
 /// Concurrent requests of all clients together. More would share a slow uplink until all of them time out.
@@ -67,11 +68,15 @@ impl HttpService for Web {
             // The limits of time and size apply to the body, too. A partial response is an error.
             let body = Limited::new(body, LARGEST_ANSWER).collect().await;
             let body = body.map_err(|e| HttpError::new_boxed(HttpErrorKind::Interrupted, e))?.to_bytes();
-            if url.query().is_some_and(|query| query.contains("list-type=2")) && is_cut_off(&body) {
+            if !url.query().is_some_and(|query| query.contains("list-type=2")) {
+                return Ok(HttpResponse::from_parts(parts, body.into()));
+            }
+            let page = String::from_utf8_lossy(&body);
+            if is_cut_off(&page) {
                 let why = "its list is incomplete, and the server does not say how to continue it";
                 return Err(HttpError::new_boxed(HttpErrorKind::Unknown, why.into()));
             }
-            Ok(HttpResponse::from_parts(parts, body.into()))
+            Ok(HttpResponse::from_parts(parts, odd_keys::escape_page(&page).into()))
         };
         let late =
             |_| HttpError::new_boxed(HttpErrorKind::Timeout, format!("no answer within {:?}", self.timeout).into());
@@ -81,7 +86,6 @@ impl HttpService for Web {
 
 /// Whether a page of a list is not the last one, although `object_store` would take it for that. Servers that only know
 /// the first version of S3's lists answer so.
-fn is_cut_off(page: &[u8]) -> bool {
-    let page = String::from_utf8_lossy(page);
+fn is_cut_off(page: &str) -> bool {
     page.contains("<IsTruncated>true</") && !page.contains("<NextContinuationToken>")
 }

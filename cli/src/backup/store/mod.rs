@@ -4,6 +4,7 @@
 mod cleanup;
 mod folder;
 mod http;
+mod odd_keys;
 mod s3;
 mod store_error;
 
@@ -14,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, WriteMultipart};
+use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, WriteMultipart};
 
 use super::layout::MANIFEST;
 use super::location::BackupLocation;
@@ -58,6 +59,13 @@ pub(crate) struct ObjectInfo {
     pub(crate) bytes: u64,
     /// Nanoseconds since 1970.
     pub(crate) modified: u64,
+}
+
+impl ObjectInfo {
+    /// Whether no request can name the object: a part of its key is empty, `.` or `..`, or has a control character.
+    pub(crate) fn has_odd_key(&self) -> bool {
+        !self.name.is_empty() && self.name.split('/').any(odd_keys::is_odd)
+    }
 }
 
 impl Store {
@@ -118,7 +126,11 @@ impl Store {
     pub(crate) async fn list(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         let object = |meta: ObjectMeta| {
             let modified = meta.last_modified.timestamp_nanos_opt().and_then(|nanos| u64::try_from(nanos).ok());
-            ObjectInfo { name: meta.location.into(), bytes: meta.size, modified: modified.unwrap_or_default() }
+            ObjectInfo {
+                name: odd_keys::unescape(meta.location.as_ref()),
+                bytes: meta.size,
+                modified: modified.unwrap_or_default(),
+            }
         };
         let listed = self.objects.list(None).map_ok(object).try_collect().await;
         listed.map_err(|e| self.explain(&format!("list {}", self.location), &e))
@@ -185,6 +197,23 @@ impl Store {
     pub(super) async fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
         let put = self.objects.put(&path(name), bytes.into()).await;
         put.map(drop).map_err(|e| self.explain(&self.writing(name), &e))
+    }
+
+    /// Creates a file, unless there is one. Returns whether the file has these bytes now.
+    pub(super) async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
+        // Some servers ignore the condition of the request.
+        if self.size(name).await?.is_none() {
+            match self.objects.put_opts(&path(name), bytes.clone().into(), PutMode::Create.into()).await {
+                Ok(_) => return Ok(true),
+                // Perhaps from an earlier try of this very request.
+                Err(Error::AlreadyExists { .. }) => {}
+                Err(_) if self.size(name).await?.is_some() => {}
+                // Other servers refuse the condition, and so do file systems without hard links.
+                Err(_) => return self.write(name, bytes).await.map(|()| true),
+            }
+        }
+        let length = bytes.len() as u64;
+        Ok(self.size(name).await? == Some(length) && self.read_first(name, length).await? == bytes)
     }
 
     /// Starts an upload that creates or replaces a file. An existing file stays until the upload is finished.

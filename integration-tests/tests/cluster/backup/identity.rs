@@ -80,9 +80,14 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
         Ok(omma.delete_collection("c").await?)
     };
     failed(&during(command("--all", "late")?, &backups.folder("late/collections/a"), replace).await?, "again")?;
+    omma.delete_collection("a").await?;
+    create(&cluster, "a", &["x", "y", "z"]).await?;
     let resumed = output(command("--all", "late")?).await?;
     ensure!(String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images are there already"), "{resumed:?}");
-    ensure!(printed(&resumed)?["images"] == 4, "{resumed:?}");
+    ensure!(printed(&resumed)?["images"] == 6, "{resumed:?}");
+    let restored =
+        backups.succeed(&cluster, &["restore", "--from", &backups.place("late/collections/a")?, "--as", "f"]).await?;
+    ensure!(restored["images"] == 3, "{restored}");
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::object_store::ObjectStore;
 
-use super::{Backups, connect, create};
+use super::{Backups, connect, create, parts};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
@@ -40,7 +40,8 @@ async fn series(backups: &Backups, name: &str) -> Result<()> {
     let of_all = [back_up("--all", "2").await?, back_up("--all", "2").await?, back_up("--all", "2").await?];
     ensure!(exists(&of_deleted) && of_one.each_ref().map(exists) == [false, true]);
     ensure!(of_all.each_ref().map(exists) == [false, true, true]);
-    ensure!(!file(&of_all[0], "collections/a/group-1-00000.part").exists());
+    let has_parts = |backup: &String| parts(&file(backup, "collections/a")).is_ok_and(|parts| !parts.is_empty());
+    ensure!(of_all.each_ref().map(has_parts) == [false, true, true]);
 
     std::fs::remove_file(file(&of_all[2], "manifest.json"))?;
     backups.fail(&cluster, &["restore", "--from", &place], &format!("--from {place}/{}", of_all[1])).await?;

@@ -216,8 +216,8 @@ async fn interrupt(backups: &Backups, source: &Cluster) -> Result<()> {
     let refused = backups.run(source, &["restore", "--from", &place, "--as", "x"]).await?;
     ensure!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("not finished"));
     std::fs::remove_file(quiet.join("group-2.json"))?;
-    let damaged =
-        parts(&quiet)?.into_iter().rfind(|p| p.display().to_string().contains("group-3-")).context("no part")?;
+    let third = std::fs::read_to_string(quiet.join("group-3.json"))?;
+    let damaged = quiet.join(third.split('"').find(|word| word.starts_with("group-3-")).context("no part")?);
     flip(&damaged)?;
     let unfinished = quiet.join("group-2-00000.part#1");
     if backups.store.is_none() {
