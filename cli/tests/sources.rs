@@ -7,6 +7,7 @@ mod folders;
 mod model;
 mod owners;
 mod proxies;
+mod remote;
 mod reruns;
 #[path = "../../client/tests/support/mod.rs"]
 mod support;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::pin::pin;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -17,6 +17,7 @@ use super::attributes::Attributes;
 use super::ids::file_of;
 use super::indexed_file::IndexedFile;
 use super::left_out::LeftOutReason;
+use super::origin::Origin;
 use super::picture::{Limits, PictureError};
 use super::picture_file::{PictureFile, nanos};
 use super::plan::{by_id, decide};
@@ -33,6 +34,8 @@ const LOOKUP_BYTES: usize = 8 << 20;
 const LEAST_BYTES: usize = 128 << 10;
 /// Lookups that run while more files are read.
 pub(super) const LOOKUPS: usize = 4;
+/// If no picture has come from the web for this long, those that wait for their batch to fill are sent.
+const STALL: Duration = Duration::from_secs(2);
 
 /// Reads files and passes on new pictures. Ends early, without an error, if the receiver is gone: the ingest stream
 /// reports why.
@@ -78,9 +81,14 @@ struct PendingLookup {
 
 impl Feed<'_> {
     pub(super) async fn run(&self, inputs: Inputs, sender: mpsc::Sender<NewImage>) -> Result<(), ClientError> {
-        let files = futures::stream::iter(inputs.files).map(|file| self.hash(file)).buffered(READERS).map(Ok);
+        let files = futures::stream::iter(inputs.files).map(|file| self.hash(file));
+        let files = match self.settings.origin {
+            // Pictures do not wait for the slow server of another one.
+            Origin::Web(_) => files.buffer_unordered(READERS).left_stream(),
+            Origin::Disk | Origin::Bucket(_) => files.buffered(READERS).right_stream(),
+        };
         // The last pictures do not wait for a slow film.
-        if self.send_all(files, &sender).await? {
+        if self.send_all(files.map(Ok), &sender).await? {
             self.send_all(self.frames(inputs.films), &sender).await?;
         }
         Ok(())
@@ -93,20 +101,22 @@ impl Feed<'_> {
         sender: &mpsc::Sender<NewImage>,
     ) -> Result<bool, ClientError> {
         let mut looking = pin!(pictures);
+        let stall = if matches!(self.settings.origin, Origin::Web(_)) { STALL } else { Duration::MAX };
         let (mut batch, mut batch_bytes, mut pending) = (Vec::new(), 0, VecDeque::new());
         loop {
-            let next = looking.next().await.transpose()?;
-            let end = next.is_none();
+            let next = tokio::time::timeout(stall, looking.next()).await;
+            let (flush, end) = (!matches!(next, Ok(Some(_))), matches!(next, Ok(None)));
+            let next = next.unwrap_or(None).transpose()?;
             if let Some(hashed) = next.flatten() {
                 batch_bytes += hashed.bytes.as_ref().map_or(0, |bytes| bytes.len().max(LEAST_BYTES));
                 batch.push(hashed);
             }
-            if !batch.is_empty() && (end || batch.len() >= LOOKUP_IMAGES || batch_bytes >= LOOKUP_BYTES) {
+            if !batch.is_empty() && (flush || batch.len() >= LOOKUP_IMAGES || batch_bytes >= LOOKUP_BYTES) {
                 batch_bytes = 0;
                 pending.push_back(self.look_up(std::mem::take(&mut batch)));
             }
             while pending.len() > LOOKUPS
-                || pending.front().is_some_and(|first: &PendingLookup| end || first.stored.is_finished())
+                || pending.front().is_some_and(|first: &PendingLookup| flush || first.stored.is_finished())
             {
                 let Some(first) = pending.pop_front() else { break };
                 if !self.send_new(first, sender).await? {

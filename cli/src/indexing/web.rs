@@ -3,21 +3,25 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use omma_common::tls::Plaintext;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Response, StatusCode};
-use tokio::time::{sleep, timeout};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 use url::Url;
 
 use super::kind::{Kind, of_bytes};
 use super::picture_file::{Stamp, nanos};
 use crate::exit::{CliError, innermost};
-use crate::http_client::{HttpClient, RequestError, Settings, read_at_most};
+use crate::http_client::{HttpClient, RequestError, Settings};
 
 const MOST_BYTES: usize = 128 << 20;
-/// Time limit of a whole picture. There is no second attempt after it: other pictures wait meanwhile.
+/// Time limit of a whole picture. There is no second attempt after it.
 const WHOLE: Duration = Duration::from_secs(300);
+/// A download ends early if it has lasted for `GRACE`, and one more second for each `LEAST_RATE` bytes that have come.
+const GRACE: Duration = Duration::from_secs(20);
+const LEAST_RATE: usize = 4 << 10;
 /// Further attempts after errors that may pass.
 const RETRIES: u32 = 3;
 /// Pause before the second attempt, which doubles with each further one, and the longest that a server may ask for.
@@ -28,6 +32,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 pub(crate) struct WebClient {
     http: HttpClient,
     time_limit: Duration,
+    grace: Duration,
 }
 
 /// Why a picture was not fetched. The texts are the same for all pictures, so that a report can count them.
@@ -53,7 +58,9 @@ impl WebClient {
     pub(crate) fn new() -> Result<Self, CliError> {
         // The user has chosen plaintext with the URL.
         let client = HttpClient::new(Settings { plaintext: Plaintext::Anywhere, ..Settings::default() });
-        client.map(|http| Self { http, time_limit: WHOLE }).map_err(|error| CliError::Failed(error.to_string()))
+        client
+            .map(|http| Self { http, time_limit: WHOLE, grace: GRACE })
+            .map_err(|error| CliError::Failed(error.to_string()))
     }
 
     /// Fetches a picture. `known`: its stamp when it was fetched before. `None`: it has not changed since.
@@ -92,7 +99,12 @@ impl WebClient {
         }
         match answer.status() {
             StatusCode::NOT_MODIFIED if known.is_some() => Ok(None),
-            status if status.is_success() => picture(answer).await.map(Some),
+            status if status.is_success() => {
+                // A task goes on while the caller waits for the cluster, so that time does not count against the server.
+                let mut task = JoinSet::from_iter([picture(answer, self.grace)]);
+                let read = task.join_next().await.and_then(Result::ok);
+                read.unwrap_or_else(|| Err(FetchError::Lasting("its download crashed".into()))).map(Some)
+            }
             status => {
                 let is_retryable = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
                 let error = if is_retryable { FetchError::Passing } else { FetchError::Lasting };
@@ -106,10 +118,23 @@ fn text(answer: &Response, name: HeaderName) -> Option<&str> {
     answer.headers().get(name)?.to_str().ok()
 }
 
-async fn picture(mut answer: Response) -> Result<(Bytes, Stamp), FetchError> {
-    let bytes = read_at_most(&mut answer, MOST_BYTES).await;
-    let bytes = bytes.map_err(|e| FetchError::Passing(format!("the answer was cut off: {}", innermost(&e))))?;
-    let bytes = bytes.ok_or_else(|| FetchError::Lasting(format!("is larger than {} MiB", MOST_BYTES >> 20)))?;
+async fn body(answer: &mut Response, grace: Duration) -> Result<Bytes, FetchError> {
+    let (mut body, begun) = (BytesMut::new(), Instant::now());
+    let cut_off = |e: reqwest::Error| FetchError::Passing(format!("the answer was cut off: {}", innermost(&e)));
+    while let Some(chunk) = answer.chunk().await.map_err(cut_off)? {
+        if body.len() + chunk.len() > MOST_BYTES {
+            return Err(FetchError::Lasting(format!("is larger than {} MiB", MOST_BYTES >> 20)));
+        }
+        body.extend_from_slice(&chunk);
+        if begun.elapsed() > grace + Duration::from_secs((body.len() / LEAST_RATE) as u64) {
+            return Err(FetchError::Lasting(format!("the server sent less than {} KiB/s", LEAST_RATE >> 10)));
+        }
+    }
+    Ok(body.freeze())
+}
+
+async fn picture(mut answer: Response, grace: Duration) -> Result<(Bytes, Stamp), FetchError> {
+    let bytes = body(&mut answer, grace).await?;
     // Many servers answer a page that says that there is no such picture.
     if of_bytes(&bytes) == Kind::Other {
         // Answers that were decompressed have lost this header.

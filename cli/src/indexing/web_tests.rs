@@ -93,3 +93,19 @@ async fn a_server_that_takes_too_long_is_not_asked_again() {
     let got = client.get(&format!("http://{}/a.png", silent.local_addr().unwrap()), None).await;
     assert!(matches!(&got, Err(FetchError::Lasting(why)) if why.contains("took more")), "{got:?}");
 }
+
+#[tokio::test]
+async fn a_server_that_trickles_is_given_up_early() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/a.png", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let mut stream = listener.accept().unwrap().0;
+        assert!(std::io::Read::read(&mut stream, &mut [0; 4096]).unwrap() > 0);
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 3000\r\n\r\n").unwrap();
+        while stream.write_all(b"x").is_ok() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    });
+    let got = WebClient { grace: Duration::from_millis(50), ..WebClient::new().unwrap() }.get(&url, None).await;
+    assert_eq!(got, Err(FetchError::Lasting("the server sent less than 4 KiB/s".into())));
+}
