@@ -91,7 +91,8 @@ impl Omma {
 
     /// Deletes all images that satisfy a filter; returns their number. Calls `progress` after each request with the
     /// numbers of deleted and remaining images. If `collection` is an alias, all of them are in the collection that has it
-    /// at the beginning.
+    /// at the beginning. The number is a lower bound: it lacks the images of a request during which a shard node or the
+    /// coordinator failed. They are deleted all the same.
     pub async fn delete_matching(
         &self,
         collection: &str,

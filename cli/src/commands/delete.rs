@@ -18,7 +18,7 @@ pub(crate) struct DeleteArgs {
     #[arg(required_unless_present = "filter", num_args = 1..=omma_common::limits::MAX_IDS)]
     ids: Vec<String>,
     /// Delete all images whose attributes satisfy this filter; see `omma search --help`. `omma count` shows beforehand
-    /// how many. If a node fails meanwhile, all of them are deleted, but the reported number may be too low.
+    /// how many. If a shard node or a coordinator fails meanwhile, all of them are deleted, but the reported number may be too low.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse, conflicts_with = "ids")]
     filter: Option<Filter>,
     #[command(flatten)]
