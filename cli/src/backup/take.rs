@@ -134,22 +134,23 @@ async fn member(omma: &Omma, all: &Store, cluster_id: &str, listed: &Collection)
     let store = open_member(all, &listed.name, Purpose::Writing).await?;
     let found = match manifest::finished(&store).await? {
         None => None,
-        Some(Finished::Collection(found)) if found.groups.iter().all(|g| g.cluster_id == cluster_id) => Some(found),
+        Some(Finished::Collection(found)) if found.groups.iter().all(|g| g.is_of(cluster_id, listed.uid)) => {
+            Some(found)
+        }
+        // It may be the last copy of a collection that was deleted by mistake.
         Some(_) => {
             return Err(CliError::Failed(format!(
-                "{} has a backup of another collection, which is not of this cluster: move that backup away, or \
-                 choose another destination",
+                "{} has a backup of another collection, which may have had this name before: move that backup away, \
+                 or choose another destination",
                 store.location
             )));
         }
     };
-    if let Some(found) = &found {
-        if !found.groups.iter().all(|g| g.is_of(cluster_id, listed.uid)) {
-            note(format!("{}: the collection was deleted and created again, so its backup begins anew", listed.name));
-        } else if is_intact(&store, found).await? {
-            note(format!("{}: {} are there already", listed.name, count(found.images, "image", "images")));
-            return Ok(found.clone());
-        }
+    if let Some(found) = &found
+        && is_intact(&store, found).await?
+    {
+        note(format!("{}: {} are there already", listed.name, count(found.images, "image", "images")));
+        return Ok(found.clone());
     }
     let begun = begin(omma, &listed.name).await?;
     check_same(&begun, cluster_id, listed)?;

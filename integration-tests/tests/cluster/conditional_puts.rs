@@ -68,7 +68,13 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
     let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?.context("it is gone")?;
     ensure!(stored.attributes == names.map(|name| (name.to_owned(), integer(ROUNDS))).into(), "{stored:?}");
     cluster.restart(0)?;
-    cluster.wait_caught_up(PATIENCE).await.map(drop)
+    let are_equal = async |_: &Cluster, status: GetClusterStatusResponse| {
+        let is_equal =
+            |group: &GroupStatus| group.agreement() == Agreement::Equal && group.replicas.iter().all(|r| r.reachable);
+        ensure!(status.groups.iter().all(is_equal), "{:?}", status.groups);
+        Ok(())
+    };
+    cluster.wait_until("equal", PATIENCE, are_equal).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -82,6 +82,8 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
     failed(&during(command("--all", "late")?, &backups.folder("late/collections/a"), replace).await?, "again")?;
     omma.delete_collection("a").await?;
     create(&cluster, "a", &["x", "y", "z"]).await?;
+    failed(&output(command("--all", "late")?).await?, "move that backup away")?;
+    std::fs::rename(backups.folder("late/collections/a"), backups.folder("old-a"))?;
     let resumed = output(command("--all", "late")?).await?;
     ensure!(String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images are there already"), "{resumed:?}");
     ensure!(printed(&resumed)?["images"] == 6, "{resumed:?}");
