@@ -1,5 +1,7 @@
 //! Stores, reads and deletes images, in small batches.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use omma_proto::v1::{
     BatchGetImagesRequest, Consistency, DeleteImagesRequest, Embedding, GetImageRequest, Image, NewImage, PutEffect,
@@ -96,8 +98,27 @@ impl Omma {
 
     /// Deletes up to 1000 images; returns the number of those that existed.
     pub async fn delete_images(&self, collection: &str, ids: Vec<String>) -> Result<u32, ClientError> {
+        self.delete(collection, ids, BTreeMap::new()).await
+    }
+
+    /// Deletes up to 1000 images, given as [`Image::etag`] by id, unless they have changed since. Returns the number of
+    /// those that were deleted.
+    pub async fn delete_unchanged(
+        &self,
+        collection: &str,
+        etags: BTreeMap<String, String>,
+    ) -> Result<u32, ClientError> {
+        self.delete(collection, etags.keys().cloned().collect(), etags).await
+    }
+
+    async fn delete(
+        &self,
+        collection: &str,
+        ids: Vec<String>,
+        if_match: BTreeMap<String, String>,
+    ) -> Result<u32, ClientError> {
         let (collection, request_id) = (collection.to_owned(), new_request_id());
-        let request = DeleteImagesRequest { collection, ids, request_id, collection_uid: 0 };
+        let request = DeleteImagesRequest { collection, ids, if_match, request_id, collection_uid: 0 };
         let send = |request| async move { self.images().delete_images(request).await };
         let response = self.call("DeleteImages", request, send).await?;
         self.remember(response.session_token.as_ref());

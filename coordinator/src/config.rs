@@ -15,9 +15,9 @@ use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
 use crate::access::JwtConfig;
 
-/// Smallest limit of a message's bytes: any one image of a backup fits, with a thumbnail of 1 MiB, and so do the most ids
-/// that a request may have.
-const MIN_MESSAGE_BYTES: usize = 2 << 20;
+/// Smallest limit of a message's bytes. Clients send pictures of the default size, and a message that is too large would end
+/// their whole stream.
+const MIN_MESSAGE_BYTES: usize = DEFAULT_MAX_PICTURE_BYTES + (1 << 20);
 /// Smallest memory for requests, in MiB. One client may use half of it, which must hold the largest message and its
 /// answer.
 const MIN_REQUEST_MEMORY_MIB: usize = (4 * MAX_MESSAGE_BYTES) >> 20;
@@ -125,7 +125,7 @@ pub struct Limits {
     /// Largest accepted picture, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = DEFAULT_MAX_PICTURE_BYTES)]
     pub max_picture_bytes: usize,
-    /// Largest message, in bytes. At least 2 MiB, which a restore may need.
+    /// Largest message, in bytes. At least 17 MiB, which a picture may need.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_MESSAGE_BYTES,
           value_parser = within(MIN_MESSAGE_BYTES, MAX_MESSAGE_BYTES))]
     pub max_message_bytes: usize,
@@ -214,7 +214,7 @@ mod tests {
     fn bounds_can_be_lowered_and_not_raised() {
         assert_eq!(parse(&["--max-k", "7"]).unwrap().limits, Limits { max_k: 7, ..Limits::default() });
         for [flag, bad] in
-            [["--max-k", "1001"], ["--max-k", "0"], ["--max-queries", "x"], ["--max-message-bytes", "2097151"]]
+            [["--max-k", "1001"], ["--max-k", "0"], ["--max-queries", "x"], ["--max-message-bytes", "17825791"]]
         {
             let error = parse(&[flag, bad]).unwrap_err().to_string();
             assert!(error.contains(flag) && error.contains("are allowed"), "{error}");

@@ -111,9 +111,13 @@ fn explain(doubt: Doubt) -> (&'static str, &'static str) {
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
         Doubt::Renamed => ("their files may have new names that are not stored yet", " (--prune waits for that)"),
-        Doubt::UnreadableFolder => (
-            "they have attributes, and their files may be in a folder that cannot be read",
-            " (make the folder readable, or name it in --exclude)",
+        Doubt::OutOfSight => (
+            "they have attributes, and their files may be in a folder that this run could not see",
+            " (index the whole folder; make each subfolder readable, or name it in --exclude)",
+        ),
+        Doubt::OnlyAttributes => (
+            "they have attributes, which the other files with their pictures lack",
+            " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
         Doubt::OtherFolder => (
             "another folder has them, too",
@@ -159,6 +163,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
         (0, 0) if tally.left_out.count(LeftOutReason::JustChanged) > 0 => {
             return format!("Nothing was put into {collection} yet.");
         }
+        (0, 0) if tally.deleted > Some(0) => return format!("Nothing was added to {collection}."),
         (0, 0) => return format!("There are no pictures to put into {collection}."),
         (1, 1) => format!("The picture is in {collection}"),
         (0, 1) => format!("The picture is not in {collection}"),

@@ -1,10 +1,10 @@
 //! Decides where a redirect may lead. Its server is often a stranger's.
 
 use percent_encoding::{CONTROLS, percent_encode};
-use url::Url;
+use url::{Position, Url};
 
 use super::address_space::AddressSpace;
-use super::{RequestError, host, unusable};
+use super::{RequestError, unusable};
 
 /// The target of a redirect from the server at `from`, whose address is in `space`, and the most private space that the
 /// next request may reach. Only a server's redirects to itself may reach this machine.
@@ -21,7 +21,8 @@ pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result
 
 pub(super) fn out_of_reach(to: &Url) -> RequestError {
     let advice = "name that URL itself if you trust it";
-    unusable(format!("the server redirected to {}, which is on this machine or a private network; {advice}", host(to)))
+    let place = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
+    unusable(format!("the server redirected to {place}, which is on this machine or a private network; {advice}"))
 }
 
 #[cfg(test)]

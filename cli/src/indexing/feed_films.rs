@@ -212,10 +212,10 @@ impl Feed<'_> {
         if !replaced.is_empty() {
             record.journal.note(&[], replaced).await;
         }
-        let old: Vec<String> = old.into_iter().map(|image| image.id).collect();
-        for ids in old.chunks(MAX_IDS) {
-            self.omma.delete_images(self.collection, ids.to_vec()).await?;
-            self.tally.lock().old_frames.extend_from_slice(ids);
+        for old in old.chunks(MAX_IDS) {
+            let etags = old.iter().map(|image| (image.id.clone(), image.etag.clone())).collect();
+            self.omma.delete_unchanged(self.collection, etags).await?;
+            self.tally.lock().old_frames.extend(old.iter().map(|image| image.id.clone()));
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use super::near_duplicate::is_near_duplicate;
 #[derive(Debug, thiserror::Error)]
 #[error(
     "it may be the renamed {0} or {1}, which had the same picture and different attributes: set its attributes with \
-     --attributes, or delete the wrong image with `omma delete`"
+     --attributes, or delete the wrong image with `omma delete`; then start `omma index` again"
 )]
 pub(super) struct AmbiguousRename(String, String);
 

@@ -24,6 +24,8 @@ pub(crate) struct FolderContent {
     empty_folders: HashSet<String>,
     /// See [`Listing::scope`].
     scope: String,
+    /// Prefix of all ids.
+    prefix: String,
     /// Prefix of ids with a digest. They do not show which folder they belong to.
     digest_prefix: String,
     /// Whether a file that is renamed keeps its time. In a bucket it does not.
@@ -32,14 +34,15 @@ pub(crate) struct FolderContent {
     pub(super) stayed: usize,
     /// Whether `--exclude` leaves something out.
     pub(super) has_excluded: bool,
-    /// See [`Listing::has_unreadable_folder`].
-    pub(super) has_unreadable_folder: bool,
+    /// Whether a part of the folder was not listed: it cannot be read, or the run is over a subfolder.
+    pub(super) is_partial: bool,
 }
 
 impl FolderContent {
     pub(crate) fn of(listing: &Listing, prefix: &str, record: &IndexRecord, keeps_times: bool) -> Self {
         let mut content = Self {
             scope: listing.scope.clone(),
+            prefix: prefix.to_owned(),
             digest_prefix: digest_prefix(prefix),
             keeps_times,
             has_excluded: listing.left_out.count(LeftOutReason::Excluded) > 0,
@@ -58,7 +61,7 @@ impl FolderContent {
             self.stamps.push((file.id.clone(), file.stamp));
         }
         self.stamps.extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
-        self.has_unreadable_folder |= listing.has_unreadable_folder;
+        self.is_partial |= listing.has_unreadable_folder || !listing.scope.is_empty();
         self.others.extend(listing.others.iter().cloned());
         self.just_gone.extend(listing.just_gone.iter().cloned());
         self.unsure.extend(listing.unsure.iter().cloned());
@@ -80,17 +83,17 @@ impl FolderContent {
         self.ids.contains(id) || self.ids.contains(file_of(id))
     }
 
-    /// Whether the file of this id would be in the part of the folder that was listed.
-    pub(super) fn covers(&self, id: &str) -> bool {
-        id.starts_with(&self.scope)
-    }
-
     /// Whether the file of this id is certainly not where it was.
     pub(super) fn lacks(&self, id: &str) -> bool {
-        let is_unsure = !self.covers(id)
+        // The prefix of all ids stands for the folder itself.
+        let is_within = |path: &String| {
+            let rest = file_of(id).strip_prefix(path);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || *path == self.prefix)
+        };
+        let is_unsure = !id.starts_with(&self.scope)
             || self.others.contains(file_of(id))
             || id.match_indices('/').any(|(at, _)| self.others.contains(&id[..at]))
-            || self.unsure.iter().any(|start| id.starts_with(start))
+            || self.unsure.iter().any(is_within)
             || (!self.unsure.is_empty() && id.starts_with(&self.digest_prefix));
         !self.has(id) && !is_unsure
     }
@@ -140,6 +143,7 @@ mod tests {
         for id in ["a.jpg", "a.mp4#t=2.0", "disk/c.jpg", "~0123456789abcdef/d.jpg", "live.mov#t=0.0", "saved.jpg"] {
             assert!(!all.is_missing(id), "{id}");
         }
+        assert!(all.is_missing("disk2/c.jpg"), "only its name begins like that of the unsure folder");
         assert!(all.is_missing("b.jpg") && all.is_missing("b.mp4#t=2.0") && all.lacks("saved.jpg"));
         all.add(&listing(&["b.jpg"]));
         assert!(!all.is_missing("a.jpg") && !all.is_missing("b.jpg"));

@@ -55,7 +55,7 @@ impl FormerIds {
                 // Only another size would show another picture. Web servers tell it later.
                 former.changes.get_mut().unsure.insert(id.clone(), indexed.digest);
             }
-            let is_gone = if folder_content.covers(id) { folder_content.lacks(id) } else { is_elsewhere(file) };
+            let is_gone = folder_content.lacks(id) || (!folder_content.has(id) && is_elsewhere(file));
             if has_moved || is_gone || now.is_some() {
                 former.ids.entry(indexed.digest).or_default().push(id.clone());
             }

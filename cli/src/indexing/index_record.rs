@@ -9,7 +9,6 @@
 //! Only such images are replaced or deleted, unless a flag allows more.
 
 use std::collections::{HashMap, HashSet};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -23,7 +22,7 @@ use super::indexed_file::IndexedFile;
 use super::journal::Journal;
 use super::picture_file::{PictureFile, Stamp, nanos};
 use super::plan::by_id;
-use super::record_folder::{images_of_others, record_file};
+use super::record_folder::{images_of_others, lock_beside, record_file, replace, stamp_of};
 use super::tally::Tally;
 use crate::output::note;
 use crate::text::hex;
@@ -54,6 +53,10 @@ pub(crate) struct IndexRecord {
     pub(super) expiry_attribute: String,
     /// Films that were decoded, each with its number of frames.
     films: HashMap<String, (Stamp, u64)>,
+    /// Size and time of the file when it was last read or written. Other runs over the folder write it, too.
+    on_disk: Option<Stamp>,
+    /// Ids that this run has changed in `indexed` since then.
+    changed: HashSet<String>,
     pub(super) journal: Journal,
     /// Ids and digests in the records of other folders. They are only read when they are needed. `None` if one of the
     /// records is damaged.
@@ -66,23 +69,55 @@ impl IndexRecord {
     /// Reads the record of `folder` in `collection`; an empty one without a folder. Blocks.
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
         let file = folder.and_then(|folder| record_file(collection, folder, prefix));
-        let text = file.as_ref().and_then(|file| std::fs::read_to_string(file).ok());
-        let record = text.as_deref().and_then(parse).unwrap_or_default();
         let (folder, journal) = (folder.unwrap_or(Path::new("")).to_owned(), Journal::open(file.as_deref()));
-        Self { file, folder, prefix: prefix.to_owned(), journal, ..record }
+        let mut record = Self { file, folder, prefix: prefix.to_owned(), journal, ..Self::default() };
+        record.collection_digest = record.reload().unwrap_or_default();
+        record
+    }
+
+    /// Takes over what other runs have written, except for the ids that this one has changed. Returns the collection's
+    /// digest in the file; `None` if there is nothing new. Blocks.
+    fn reload(&mut self) -> Option<Vec<u8>> {
+        let file = self.file.as_ref()?;
+        let on_disk = stamp_of(file).filter(|stamp| Some(*stamp) != self.on_disk)?;
+        let mut theirs = parse(&std::fs::read_to_string(file).ok()?)?;
+        theirs.indexed.retain(|id, _| !self.changed.contains(id));
+        theirs.indexed.extend(self.indexed.extract_if(|id, _| self.changed.contains(id)));
+        theirs.films.extend(self.films.drain());
+        (self.indexed, self.films, self.on_disk) = (theirs.indexed, theirs.films, Some(on_disk));
+        Some(theirs.collection_digest)
+    }
+
+    /// Adds or replaces files.
+    fn set(&mut self, files: impl IntoIterator<Item = (String, IndexedFile)>) {
+        for (id, file) in files {
+            self.changed.insert(id.clone());
+            self.indexed.insert(id, file);
+        }
+    }
+
+    /// Changes what is known of a file, if the record has it.
+    fn update(&mut self, id: &str, change: impl FnOnce(&mut IndexedFile)) {
+        if let Some(file) = self.indexed.get_mut(id) {
+            change(file);
+            self.changed.insert(id.to_owned());
+        }
     }
 
     /// Prepares a run. Asks the collection which of the images that an interrupted run has sent are stored.
     pub(crate) async fn begin(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
         (self.expiry_attribute, self.others) = (collection.expiry_attribute.clone(), OnceCell::new());
-        for sent in self.journal.unanswered.chunks(LOOKUP_IMAGES) {
+        if self.reload().is_some() {
+            self.collection_digest.clear();
+        }
+        for sent in self.journal.unanswered.clone().chunks(LOOKUP_IMAGES) {
             let ids: HashSet<String> = sent.iter().map(|(id, _)| id.clone()).collect();
             let ids = ids.into_iter().collect();
             let stored = by_id(omma.batch_get_images(&collection.name, ids, &ReadOptions::default()).await?);
             let is_stored = |(id, file): &&(String, IndexedFile)| {
                 stored.get(id).is_some_and(|image| image.content_digest == file.digest.as_bytes())
             };
-            self.indexed.extend(sent.iter().filter(is_stored).cloned());
+            self.set(sent.iter().filter(is_stored).cloned());
             self.collection_digest.clear();
         }
         self.journal.unanswered.clear();
@@ -167,7 +202,7 @@ impl IndexRecord {
     /// Notes that the pictures of these ids have gone to other ones.
     pub(crate) fn mark_leftovers<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
         for id in ids {
-            self.indexed.entry(id.clone()).and_modify(|file| file.is_leftover = true);
+            self.update(id, |file| file.is_leftover = true);
         }
     }
 
@@ -180,13 +215,13 @@ impl IndexRecord {
     pub(crate) fn take(&mut self, tally: &mut Tally) {
         self.forget(tally.old_frames.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
-        self.indexed.extend(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
+        self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
         self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
         let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
         self.films.extend(decoded);
         // The next run tries them again, whatever their stamps say.
         for failure in &tally.failures {
-            self.indexed.entry(failure.id.clone()).and_modify(|file| file.is_recent = true);
+            self.update(&failure.id, |file| file.is_recent = true);
             if let Some((film, _)) = frame_of(&failure.id) {
                 self.films.remove(film);
             }
@@ -195,9 +230,10 @@ impl IndexRecord {
 
     /// Takes over the files of the record that this folder had under another path, and deletes that record. Blocks.
     pub(super) fn merge(&mut self, mut former: Self) -> std::io::Result<()> {
-        former.indexed.extend(self.indexed.drain());
+        former.indexed.retain(|id, _| !self.indexed.contains_key(id));
+        self.set(former.indexed);
         former.films.extend(self.films.drain());
-        (self.indexed, self.films) = (former.indexed, former.films);
+        self.films = former.films;
         self.journal.unanswered.append(&mut former.journal.unanswered);
         self.write(Vec::new())?;
         former.file.iter().chain(&former.journal.file).try_for_each(|file| replace(file, ""))
@@ -210,9 +246,9 @@ impl IndexRecord {
 
     /// Notes that both a file and its image are gone. If the file returns, it must still count as expired.
     pub(super) fn lose(&mut self, id: &String) {
-        match self.indexed.get_mut(id) {
-            Some(file) if !self.expiry_attribute.is_empty() => file.is_expired = true,
-            _ => self.forget([id]),
+        match self.expiry_attribute.is_empty() {
+            true => self.forget([id]),
+            false => self.update(id, |file| file.is_expired = true),
         }
     }
 
@@ -220,6 +256,7 @@ impl IndexRecord {
     pub(crate) fn forget<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
         for id in ids {
             self.indexed.remove(id);
+            self.changed.insert(id.clone());
             // Without one of its frames it is not complete.
             if let Some((film, _)) = frame_of(id) {
                 self.films.remove(film);
@@ -231,9 +268,14 @@ impl IndexRecord {
     /// files, else empty.
     pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
-        let (Some(file), Some(journal)) = (&self.file, &self.journal.file) else { return Ok(()) };
-        replace(file, &self.print())?;
-        replace(journal, &self.journal.print())
+        let (Some(file), Some(journal)) = (self.file.clone(), self.journal.file.clone()) else { return Ok(()) };
+        let _turn = lock_beside(&file)?;
+        if self.reload().is_some() {
+            self.collection_digest.clear();
+        }
+        replace(&file, &self.print())?;
+        (self.on_disk, self.changed) = (stamp_of(&file), HashSet::new());
+        replace(&journal, &self.journal.print())
     }
 
     /// The header, the digest of the collection, the prefix, the folder, a line for each film and file, and a checksum. Ids contain
@@ -257,19 +299,6 @@ pub(super) fn has_checksum(text: &str) -> bool {
     let is_right =
         |(lines, checksum): (&str, &str)| blake3::hash(lines.as_bytes()).to_hex().as_str() == checksum.trim_end();
     text.rsplit_once(CHECKSUM).is_some_and(is_right)
-}
-
-/// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
-fn replace(file: &Path, text: &str) -> std::io::Result<()> {
-    if text.is_empty() {
-        return if file.exists() { std::fs::remove_file(file) } else { Ok(()) };
-    }
-    let folder = file.parent().unwrap_or(Path::new("."));
-    std::fs::create_dir_all(folder)?;
-    let mut temporary = tempfile::NamedTempFile::new_in(folder)?;
-    temporary.write_all(text.as_bytes())?;
-    temporary.as_file().sync_data()?;
-    temporary.persist(file).map(drop).map_err(|error| error.error)
 }
 
 fn film_line(line: &str) -> Option<(String, (Stamp, u64))> {

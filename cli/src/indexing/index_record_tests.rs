@@ -42,6 +42,29 @@ fn only_a_file_with_the_same_size_and_time_is_known() {
 }
 
 #[test]
+fn runs_that_overlap_keep_the_changes_of_both() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("record");
+    let open = || {
+        let mut record =
+            IndexRecord { file: Some(file.clone()), journal: Journal::open(Some(&file)), ..Default::default() };
+        record.reload();
+        record
+    };
+    let mut first = open();
+    first.set(["edited", "gone", "ours"].map(|id| indexed(id, 7)));
+    first.write(vec![1]).unwrap();
+    let mut second = open();
+    second.set([indexed("edited", 8), indexed("theirs", 8)]);
+    second.forget(&["gone".to_owned()]);
+    second.write(vec![2]).unwrap();
+    first.set([indexed("ours", 9)]);
+    first.write(vec![3]).unwrap();
+    assert_eq!(open().indexed, [indexed("edited", 8), indexed("theirs", 8), indexed("ours", 9)].into());
+    assert!(!first.is_current(&[3]), "it has not looked up the files of the other run");
+}
+
+#[test]
 fn a_film_is_known_with_all_its_frames() {
     let film = picture_file("a.mp4", 5, 7);
     let films = |frames| [("a.mp4".to_owned(), FilmOutcome { frames, decoded: Some(film.stamp) })].into();

@@ -33,8 +33,10 @@ pub(crate) enum Doubt {
     EmptyFolder,
     /// A file that is not stored yet may have its picture, and will need its attributes.
     Renamed,
-    /// It has attributes, and its file may have been moved into a folder that cannot be read.
-    UnreadableFolder,
+    /// It has attributes, and its file may have been moved to a part of the folder that was not listed.
+    OutOfSight,
+    /// It has attributes, and the images of its picture's other files have none.
+    OnlyAttributes,
     /// Another folder has the same picture under the same id.
     OtherFolder,
 }
@@ -44,6 +46,8 @@ pub(crate) enum Doubt {
 pub(crate) struct MissingImages {
     /// Images that `--prune` deletes.
     pub(crate) ids: Vec<String>,
+    /// The etags of this folder's images whose files are gone, by id.
+    etags: HashMap<String, String>,
     /// Images that stay.
     pub(crate) kept: BTreeMap<Doubt, Vec<String>>,
     /// Number of the files of `ids` whose picture is not in the folder under another name either.
@@ -67,14 +71,11 @@ pub(crate) async fn find(
 ) -> Result<MissingImages, ClientError> {
     let mut missing: Vec<String> = record.indexed.keys().filter(|id| content.is_missing(id)).cloned().collect();
     missing.sort_unstable();
-    // Whether each of this folder's images has attributes.
-    let mut own = HashMap::new();
     let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
-    for ids in unexpired.chunks(LOOKUP_IMAGES) {
-        let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
-        let stored = stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest));
-        own.extend(stored.map(|image| (image.id, !image.attributes.is_empty())));
-    }
+    let (etags, with_attributes) = look_up(omma, collection, record, &unexpired).await?;
+    let copies = record.indexed.iter().filter(|(id, file)| content.has(id) && with_attributes.contains(&file.digest));
+    let copies: Vec<String> = copies.map(|(id, _)| id.clone()).collect();
+    let (_, passed_on) = look_up(omma, collection, record, &copies).await?;
     let there = record.indexed.iter().filter(|(id, _)| content.has(id));
     let there: HashSet<_> = there.map(|(_, indexed)| indexed.digest).collect();
     let (is_unstored, mut images, mut lost) = (content.unstored(record), MissingImages::default(), HashSet::new());
@@ -84,14 +85,17 @@ pub(crate) async fn find(
             Some(Doubt::EmptyFolder)
         } else if is_unstored(stamp) {
             Some(Doubt::Renamed)
-        } else if content.has_unreadable_folder && own.get(&id) == Some(&true) && !there.contains(&digest) {
-            Some(Doubt::UnreadableFolder)
-        } else {
+        } else if !with_attributes.contains(&digest) || passed_on.contains(&digest) {
             None
+        } else if there.contains(&digest) {
+            Some(Doubt::OnlyAttributes)
+        } else {
+            content.is_partial.then_some(Doubt::OutOfSight)
         };
-        record.mark_leftovers((there.contains(&digest) && !is_unstored(stamp)).then_some(&id));
+        let has_moved = there.contains(&digest) && !is_unstored(stamp) && doubt != Some(Doubt::OnlyAttributes);
+        record.mark_leftovers(has_moved.then_some(&id));
         match doubt {
-            _ if !own.contains_key(&id) => {
+            _ if !etags.contains_key(&id) => {
                 record.lose(&id);
                 images.expired.extend((doubt.is_none() && record.has_expired(&id)).then_some(id));
             }
@@ -105,7 +109,27 @@ pub(crate) async fn find(
             }
         }
     }
-    Ok(MissingImages { lost: lost.len(), ..images })
+    Ok(MissingImages { lost: lost.len(), etags, ..images })
+}
+
+/// Looks up those of `ids` that still have the record's picture. Returns their etags by id, and the digests of those that
+/// have attributes.
+async fn look_up(
+    omma: &Omma,
+    collection: &str,
+    record: &IndexRecord,
+    ids: &[String],
+) -> Result<(HashMap<String, String>, HashSet<blake3::Hash>), ClientError> {
+    let (mut etags, mut with_attributes) = (HashMap::new(), HashSet::new());
+    for ids in ids.chunks(LOOKUP_IMAGES) {
+        let stored = omma.batch_get_images(collection, ids.to_vec(), &ReadOptions::default()).await?;
+        for image in stored.into_iter().filter(|image| record.has_digest(&image.id, &image.content_digest)) {
+            let file = record.indexed.get(&image.id).filter(|_| !image.attributes.is_empty());
+            with_attributes.extend(file.map(|file| file.digest));
+            etags.insert(image.id, image.etag);
+        }
+    }
+    Ok((etags, with_attributes))
 }
 
 /// Deletes what `prune` allows, and returns the number of images.
@@ -124,29 +148,33 @@ pub(crate) async fn delete(
     // The last folder that loses such a file deletes its image.
     let shared = images.kept.get(&Doubt::OtherFolder).into_iter().flatten();
     record.forget(shared.chain(&images.expired).filter(|_| !content.is_empty()));
-    let ids = match prune {
-        Prune::Few | Prune::Most => images.ids.clone(),
+    let etags: Vec<(String, String)> = match prune {
+        Prune::Few | Prune::Most => images.ids.iter().filter_map(|id| images.etags.remove_entry(id)).collect(),
         Prune::All => {
-            images.kept.remove(&Doubt::OtherFolder);
-            let renamed = [Doubt::Renamed, Doubt::UnreadableFolder].map(|doubt| images.kept.get(&doubt));
+            images.kept.retain(|doubt, _| ![Doubt::OtherFolder, Doubt::OnlyAttributes].contains(doubt));
+            let renamed = [Doubt::Renamed, Doubt::OutOfSight].map(|doubt| images.kept.get(&doubt));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut all = Vec::new();
             let options =
                 ListOptions { id_prefix: prefix.to_owned(), page_size: MAX_IDS as u32, ..ListOptions::default() };
             let take = |image: Image| {
-                all.extend(Some(image.id).filter(|id| content.is_missing(id) && !renamed.contains(id)));
+                all.extend(
+                    Some((image.id, image.etag)).filter(|(id, _)| content.is_missing(id) && !renamed.contains(id)),
+                );
                 true
             };
             omma.each_image(collection, &options, take).await?;
-            let (kept, all) = all.into_iter().partition(|id| content.was_in_empty_folder(id));
-            images.kept.insert(Doubt::EmptyFolder, kept);
+            let kept = all.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
+            images.kept.insert(Doubt::EmptyFolder, kept.map(|(id, _)| id).collect());
             all
         }
     };
     let mut deleted = 0;
-    for ids in ids.chunks(MAX_IDS) {
-        deleted += u64::from(omma.delete_images(collection, ids.to_vec()).await?);
-        record.forget(ids);
+    for etags in etags.chunks(MAX_IDS) {
+        let count = omma.delete_unchanged(collection, etags.iter().cloned().collect()).await?;
+        deleted += u64::from(count);
+        // If another client has changed one of them, the next run looks at all again.
+        record.forget(etags.iter().map(|(id, _)| id).filter(|_| count as usize == etags.len()));
     }
     Ok(deleted)
 }

@@ -36,6 +36,7 @@ use futures::StreamExt;
 use indicatif::ProgressBar;
 use omma_client::{ClientError, IngestOptions, Ingested, Omma};
 use omma_common::error::Reason;
+use omma_common::retry::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -55,7 +56,7 @@ pub(crate) use tally::{Failure, Tally};
 const QUEUE: usize = 4;
 
 /// How often a refused picture is sent again.
-const REPEATS: usize = 3;
+const REPEATS: usize = 10;
 
 /// How long a run waits for a server that does not answer.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -121,12 +122,19 @@ pub(crate) async fn index(
         pass(&first, inputs.clone()).await?;
         let (Inputs { mut files, mut films }, mut limits) = (inputs, Limits::default());
         // Pictures are scaled down if the server has lower limits than usual, and changed images are looked up again.
+        let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..REPEATS {
-            let refused = std::mem::take(&mut tally.lock().to_repeat);
-            if refused.iter().any(|(_, error)| error.reason() == Some(Reason::PictureTooLarge)) {
-                limits = Limits::from_errors(refused.iter().map(|(_, error)| error));
+            let errors: Vec<_> = tally.lock().to_repeat.iter().map(|(_, error)| error.clone()).collect();
+            let is_changed = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
+            let lower = if errors.iter().all(is_changed) { limits } else { Limits::from_errors(errors.iter()) };
+            if errors.iter().any(is_changed) {
+                // Writers that have met must not meet again.
+                tokio::time::sleep(backoff.next_wait()).await;
+            } else if lower == limits {
+                break;
             }
-            let again: HashSet<String> = refused.into_iter().map(|(id, _)| id).collect();
+            limits = lower;
+            let again: HashSet<String> = tally.lock().to_repeat.drain(..).map(|(id, _)| id).collect();
             let of_files: HashSet<&str> = again.iter().map(|id| file_of(id)).collect();
             files.retain(|file| again.contains(&file.id));
             films.retain(|film| of_files.contains(film.id.as_str()));

@@ -1,7 +1,8 @@
 //! The records of a collection's folders: where they are, and which of them concern a folder.
 
 use std::collections::HashSet;
-use std::io::{BufRead, BufReader};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::Collection;
@@ -30,14 +31,38 @@ fn file_name(key: &[u8]) -> String {
     blake3::hash(key).to_hex()[..32].to_owned()
 }
 
-/// The records and journals in a folder. Temporary files begin with a dot.
+/// The records and journals in a folder. The lock and temporary files begin with a dot.
 fn files(folder: Option<&Path>) -> Vec<PathBuf> {
     let entries = folder.and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
     entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).map(|entry| entry.path()).collect()
 }
 
+/// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
+pub(super) fn replace(file: &Path, text: &str) -> std::io::Result<()> {
+    if text.is_empty() {
+        return if file.exists() { std::fs::remove_file(file) } else { Ok(()) };
+    }
+    let mut temporary = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
+    temporary.write_all(text.as_bytes())?;
+    temporary.as_file().sync_data()?;
+    temporary.persist(file).map(drop).map_err(|error| error.error)
+}
+
+/// Creates the folder of a record, and waits until no other run writes there. Others wait until the result is dropped.
+pub(super) fn lock_beside(record: &Path) -> std::io::Result<File> {
+    std::fs::create_dir_all(record.parent().unwrap_or(Path::new(".")))?;
+    let lock = File::create(record.with_file_name(".lock"))?;
+    // Some network drives have no locks.
+    let _ = lock.lock();
+    Ok(lock)
+}
+
+pub(super) fn stamp_of(file: &Path) -> Option<Stamp> {
+    Some(Stamp::from(&file.metadata().ok()?))
+}
+
 fn lines(file: &Path) -> impl Iterator<Item = String> + use<> {
-    let lines = std::fs::File::open(file).into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
+    let lines = File::open(file).into_iter().flat_map(|file| BufReader::new(file).split(b'\n'));
     lines.map_while(Result::ok).map(|line| String::from_utf8_lossy(&line).into_owned())
 }
 
@@ -106,7 +131,7 @@ pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &s
 /// Whether at least half of the files of a record are in `folder`, unchanged. This only chooses the prefix: a copy of
 /// some files looks the same, and must not get the right to delete the others.
 fn looks_moved_to(record: &IndexRecord, prefix: &str, folder: &Path) -> bool {
-    let stamp = |id: &str| Some(Stamp::from(&folder.join(id.strip_prefix(prefix)?).metadata().ok()?));
+    let stamp = |id: &str| stamp_of(&folder.join(id.strip_prefix(prefix)?));
     let same = record.indexed.iter().filter(|(id, file)| stamp(id) == Some(file.stamp)).count();
     same > 0 && same * 2 >= record.indexed.keys().filter(|id| frame_of(id).is_none()).count()
 }

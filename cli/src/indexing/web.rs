@@ -9,7 +9,7 @@ use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Response, StatusCode};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use url::Url;
+use url::{Position, Url};
 
 use super::kind::{Kind, of_bytes};
 use super::picture_file::{Stamp, nanos};
@@ -93,7 +93,13 @@ impl WebClient {
             let time = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_nanos(stamp.modified));
             headers.extend(HeaderValue::try_from(time).map(|time| (header::IF_MODIFIED_SINCE, time)));
         }
-        let answer = self.http.get(url, &headers).await?;
+        let mut answer = self.http.get(url.clone(), &headers).await?;
+        // The time may be that of another file, to which a redirect led before.
+        let place = Position::BeforeHost..Position::AfterQuery;
+        if answer.status() == StatusCode::NOT_MODIFIED && answer.url()[place.clone()] != url[place] {
+            headers.remove(header::IF_MODIFIED_SINCE);
+            answer = self.http.get(url, &headers).await?;
+        }
         if let Some(seconds) = text(&answer, header::RETRY_AFTER).and_then(|text| text.parse().ok()) {
             *pause = Duration::from_secs(seconds).max(*pause);
         }

@@ -101,7 +101,9 @@ impl History {
             });
             let may_stay = folder.files.contains_key(id)
                 || (id.starts_with(USB) && !has_usb)
-                || (folder.usb == Usb::Forbidden && run.said.contains("a folder that cannot be read"))
+                || (folder.usb == Usb::Forbidden && run.said.contains("could not see"))
+                || (self.images.values().any(|copy| copy.picture == *picture && copy.label.is_none())
+                    && run.said.contains("which the other files"))
                 || is_awaited
                 || self.is_seen_elsewhere(run.folder, id, *picture);
             assert!(may_stay, "{id} was not deleted");

@@ -1,6 +1,6 @@
 //! Whose image is it? Without a record that says so, `omma index` keeps the image and names the flag that decides.
 
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 
 use omma_client::attributes::integer;
 use omma_client::image_from_picture;
@@ -125,6 +125,10 @@ async fn a_run_undoes_no_write_of_another_client() {
     assert_eq!(place.attribute("a.jpg", "price").await, 7);
     let stored = place.server.state.lock().store.image("photos", "new.jpg", false).unwrap().unwrap();
     assert_eq!(stored.content_digest, blake3::hash(b"theirs").as_bytes());
+
+    place.remove("b.jpg");
+    place.server.state.lock().faults.meanwhile = vec![image_from_picture("b.jpg", &b"theirs"[..])];
+    assert_eq!((&place.run(&["index", "album", "--prune"]).await.0["deleted"], place.ids().len()), (&json!(0), 3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,7 +137,8 @@ async fn a_damaged_record_may_have_any_image() {
     std::fs::write(place.folder("other").join("logo.jpg"), "logo.jpg").unwrap();
     place.run(&["index", "other"]).await;
     let files = walkdir::WalkDir::new(place.disk.path().join("cache")).into_iter().flatten();
-    let record = files.filter(|entry| entry.file_type().is_file()).last().unwrap().into_path();
+    let record =
+        files.filter(|entry| entry.file_type().is_file() && entry.file_name() != ".lock").last().unwrap().into_path();
     let whole = std::fs::read_to_string(&record).unwrap();
     for name in ["logo.jpg", "a.jpg"] {
         place.write(name, name);
@@ -175,17 +180,39 @@ async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_link_to_a_folder_deletes_nothing() {
-    let place = Place::new().await;
-    let disk = place.folder("disk");
-    std::fs::write(disk.join("a.jpg"), "a.jpg").unwrap();
-    for link in ["old", "new"] {
-        std::os::unix::fs::symlink(&disk, place.disk.path().join("album").join(link)).unwrap();
+async fn no_way_of_moving_a_file_loses_its_attributes() {
+    for way in ["link", "broken link", "copy", "subfolder"] {
+        let place = Place::new().await;
+        let album = place.disk.path().join("album");
+        place.folder("album/2024");
+        for name in ["2024/a.jpg", "2024/b.jpg", "c.jpg"] {
+            place.write(name, name);
+        }
+        std::fs::write(place.disk.path().join("table.csv"), "id,price\n2024/a.jpg,7\n").unwrap();
+        place.run(&["index", "album", "--attributes", "table.csv"]).await;
+        if way == "link" {
+            place.rename("album/2024", "album/new");
+            symlink("new", album.join("2024")).unwrap();
+            place.run(&["index", "album", "--prune"]).await;
+            assert!(place.ids().contains("2024/b.jpg"), "its file exists");
+            place.remove("2024");
+        } else {
+            place.folder("album/new");
+            if way == "copy" {
+                place.write("new/a.jpg", "2024/a.jpg");
+                place.run(&["index", "album"]).await;
+            }
+            place.rename("album/2024/a.jpg", "album/new/a.jpg");
+            if way == "broken link" {
+                symlink("nowhere", album.join("20")).unwrap();
+            }
+            place.run(&["index", if way == "subfolder" { "album/2024" } else { "album" }, "--prune"]).await;
+        }
         place.run(&["index", "album", "--prune"]).await;
+        let id = if way == "copy" { "2024/a.jpg" } else { "new/a.jpg" };
+        assert_eq!(place.attribute(id, "price").await, 7, "{way}");
+        assert_eq!(place.ids().len(), if way == "copy" { 4 } else { 3 }, "{way}");
     }
-    assert_eq!(place.ids(), set(&["new/a.jpg", "old/a.jpg"]));
-    place.run(&["index", "album", "--prune", "--exclude", "old"]).await;
-    assert_eq!(place.ids(), set(&["new/a.jpg"]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -42,6 +42,10 @@ def list_folder(root: Path) -> Listing:
     visited, waiting = set(root.parents), deque([("", root)])
     while waiting:
         within, folder = waiting.popleft()
+        if folder.is_symlink():
+            # Linked folders come last, so that links do not change the ids of files in the folder itself.
+            waiting.append((within, folder.resolve()))
+            continue
         if folder in visited:
             listing.skipped += 1
             continue
@@ -51,20 +55,19 @@ def list_folder(root: Path) -> Listing:
         except OSError as error:
             listing.unreadable.append((within or ".", error))
             continue
+        subfolders = []
         for entry in entries:
             name, path = within + entry.name, Path(entry.path)
             is_folder = os.path.isdir(path) if entry.is_symlink() else entry.is_dir()  # noqa: PTH112
             if entry.name.startswith(".") or (is_folder and _is_service_folder(path)):
                 listing.skipped += 1
-            elif is_folder and entry.is_symlink():
-                # Linked folders come last, so that links do not change the ids of files in the folder itself.
-                waiting.append((f"{name}/", path.resolve()))
             elif is_folder:
-                waiting.appendleft((f"{name}/", path))
+                subfolders.append((f"{name}/", path))
             elif extension(name) in _SUPPORTED or extension(name) in UNSUPPORTED:
                 listing.pictures.append(name)
             else:
                 listing.skipped += 1
+        waiting.extendleft(reversed(subfolders))
     listing.pictures.sort()
     return listing
 

@@ -43,7 +43,7 @@ _LOOKUP_TIMEOUT = 40.0
 # Most images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
 _LOOKUP_IMAGES = 250
 # Most lookups of an image that other clients keep changing.
-_MAX_LOOKUPS = 4
+_MAX_LOOKUPS = 20
 
 _CONFLICT = (
     "the collection has another picture under this id, maybe of another folder: prefix= keeps both, and replace=True "

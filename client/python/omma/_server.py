@@ -29,6 +29,7 @@ _STOP_TIMEOUT = 30.0
 # Seconds to wait for the data folder's lock: the server of a program that has just ended may still hold it.
 _LOCK_TIMEOUT = 5.0
 _LOCKED = "in use by another process"
+_WRONG_MODEL = "does not become ready"
 _WAITS_FOR_DISK = "the node starts when there is room on the disk"
 _MAX_LOG_BYTES = 1 << 20
 # Most restarts in so many seconds. What ends a server again and again does not pass by itself.
@@ -194,6 +195,8 @@ class Server:
                 self._check_disk()
                 if _WAITS_FOR_DISK in self._log():
                     raise self._error(f"the server did not start: {self._last_line()}")
+                if line := next((line for line in self._log().splitlines() if _WRONG_MODEL in line), None):
+                    raise self._error(f"the server did not start: {line.partition('problem=')[2]}")
                 if time.monotonic() > give_up_at:
                     raise self._error(f"the server was not ready after {_START_TIMEOUT:.0f} s: {self._last_line()}")
             return bool(self._process.stdout.readline())

@@ -57,7 +57,7 @@ _ADVICE = {
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
     "UNSUPPORTED_PICTURE": "convert it to JPEG or PNG",
-    "PICTURE_TOO_LARGE": "send it smaller, or install Pillow, which scales it down",
+    "PICTURE_TOO_LARGE": "send it smaller; with Pillow installed, pictures are scaled down to the default limits",
     "MESSAGE_TOO_LARGE": "send it smaller, or in smaller parts",
     "NOT_LEADER": "the cluster may be electing a leader; try again shortly",
     "UNKNOWN_GROUP": "the cluster may be electing a leader; try again shortly",

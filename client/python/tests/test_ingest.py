@@ -18,7 +18,7 @@ import pandas
 import pytest
 
 import omma
-from omma import _ingest, _server, errors
+from omma import _folders, _ingest, _server, errors
 from omma._program import find_binary
 from omma._proto import api_pb2 as pb
 from omma._session import Session
@@ -85,6 +85,15 @@ def test_an_ingest_undoes_no_write_of_another_client(
     for stored in (read, None):
         with pytest.raises(errors.PreconditionError, match="IMAGE_CHANGED"):
             photos.put_if(stored, "a.jpg", tmp_path / "a.jpg", price=9)
+    assert (photos.delete_if(read), photos.delete_if(photos.get("a.jpg"))) == (False, True)
+
+
+def test_of_two_links_to_a_folder_the_first_in_order_is_read(tmp_path: Path) -> None:
+    write_pictures(tmp_path, {"disk/1.jpg": 1})
+    for name in ("a", "b"):
+        (tmp_path / "f" / name).mkdir(parents=True)
+        (tmp_path / "f" / name / "link").symlink_to(tmp_path / "disk")
+    assert _folders.list_folder(tmp_path / "f").pictures == ["a/link/1.jpg"], "as `omma index` does"
 
 
 def write_pictures(root: Path, pictures: dict[str, int]) -> None:

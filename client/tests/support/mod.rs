@@ -39,7 +39,7 @@ pub struct Faults {
     pub silent: bool,
     /// Take this many more ingested images. Then leave the stream open without reading it.
     pub stall_after: Option<usize>,
-    /// Another client stores these images just before the next one is ingested.
+    /// Another client stores these images just before the next ingest or delete.
     pub meanwhile: Vec<omma_proto::v1::NewImage>,
 }
 

@@ -236,7 +236,13 @@ impl ImageService for Shared {
     ) -> Result<Response<DeleteImagesResponse>, Status> {
         let r = request.into_inner();
         let mut state = self.lock();
-        let deleted_count = state.store.delete(&r.collection, &r.ids)?;
+        for other in std::mem::take(&mut state.faults.meanwhile) {
+            put_one(&mut state, &r.collection, other, "");
+        }
+        let etag = |id: &str| state.store.image(&r.collection, id, false).ok().flatten().map(|image| image.etag);
+        let is_unchanged = |id: &&String| r.if_match.get(*id).is_none_or(|wanted| etag(id).as_ref() == Some(wanted));
+        let ids: Vec<_> = r.ids.iter().filter(is_unchanged).cloned().collect();
+        let deleted_count = state.store.delete(&r.collection, &ids)?;
         Ok(Response::new(DeleteImagesResponse { deleted_count, session_token: token(&state), ..Default::default() }))
     }
 }

@@ -134,7 +134,7 @@ impl Store {
             Some(_) => PutEffect::Replaced,
         };
         let etag = images.get(&image.id).map(Stored::etag).unwrap_or_default();
-        if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag && effect != PutEffect::Unchanged {
+        if (image.if_absent || !image.if_match.is_empty()) && image.if_match != etag {
             return Err(ApiError::new(Reason::ImageChanged, "the image has changed"));
         }
         images.insert(image.id, stored);

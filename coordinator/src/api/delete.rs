@@ -28,6 +28,7 @@ pub(super) async fn delete_images(
     let mut pending = request.ids.clone();
     pending.sort_unstable();
     pending.dedup();
+    validate::etags(&request.if_match, &pending)?;
     let (cluster, deadline) = (context.cluster(), context.deadline);
     let (mut deleted_count, mut session, mut maybe_applied) = (0, Session::default(), false);
     let mut backoff = Backoff::in_cluster();
@@ -39,7 +40,8 @@ pub(super) async fn delete_images(
         }
         let calls = by_group.iter().map(|(&group, ids)| {
             let (target, request_id) = (Some(write.target(&collection, group)), write.request_id.clone());
-            let request = node::DeleteImagesRequest { target, ids: ids.clone(), request_id };
+            let if_match = ids.iter().filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone()))).collect();
+            let request = node::DeleteImagesRequest { target, ids: ids.clone(), request_id, if_match };
             call_leader(cluster, group, deadline, request)
         });
         let answers = join_all(calls).await;

@@ -14,7 +14,7 @@ pub(super) const NEW_IMAGE: &str = r#"[{"id": "a.jpg", "picture": "/9j/", "attri
     {"id": "b.jpg", "embedding": [0.6, 0.8]}]"#;
 pub(super) const NEW_IMAGES: &str = r#"{"images": [{"id": "a.jpg", "picture": "/9j/", "attributes": {"colour": "red",
     "price": 5}}, {"id": "b.jpg", "embedding": [0.6, 0.8]}]}"#;
-pub(super) const IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"]}"#;
+pub(super) const IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"], "if_match": {"a.jpg": "a41c07e9"}}"#;
 pub(super) const GET_IDS: &str = r#"{"ids": ["a.jpg", "b.jpg"], "embedding": false, "thumbnail": false}"#;
 pub(super) const FILTER: &str = r#"{"filter": "price < 10", "allow_unknown_attributes": false, "collection_uid": 7}"#;
 pub(super) const QUERY: &str = r#"[{"text": "a ship on the sea", "k": 50, "filter": "price < 10", "min_score": 0.1,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::{HeaderMap, header};
+use axum::http::header;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::attributes::{self, Attribute};
 use super::bounded;
 use super::call::Call;
+use super::conditions;
 use super::failure::RestError;
 use super::form::Form;
 use super::request::RestRequest;
@@ -33,7 +34,7 @@ pub(super) struct NewImage {
     #[serde(deserialize_with = "bounded::map::<_, _, MAX_ATTRIBUTES>")]
     attributes: BTreeMap<String, Attribute>,
     reencode: bool,
-    if_match: String,
+    if_match: Option<String>,
     if_absent: bool,
 }
 
@@ -54,7 +55,8 @@ impl NewImage {
         };
         let attributes = self.attributes.into_iter().map(|(name, Attribute(value))| (name, value)).collect();
         let Self { id, reencode, if_match, if_absent, .. } = self;
-        Ok(pb::NewImage { id, content, attributes, reencode, if_match, if_absent })
+        let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
+        Ok(pb::NewImage { id, content, attributes, reencode, if_match: if_match.unwrap_or_default(), if_absent })
     }
 }
 
@@ -73,6 +75,10 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
+        if ["if_match", "if_absent", "reencode"].contains(&name.as_str()) {
+            let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
+            return Err(ApiError::field(name, advice));
+        }
         if name != "attributes" || !text.trim_start().starts_with('{') {
             given.entry(name).or_default().push(text);
             continue;
@@ -93,22 +99,6 @@ fn add_attributes<'a>(
     Ok(())
 }
 
-/// Takes over `If-Match: "ETAG"` and `If-None-Match: *`. Other conditions are refused: ignoring them could lose data.
-fn add_condition(image: &mut pb::NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
-    if let Some(value) = headers.get(header::IF_MATCH) {
-        let etag = value.to_str().unwrap_or_default().trim_matches('"');
-        if etag.is_empty() || !etag.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-            return Err(ApiError::field("If-Match", "must be the etag of one image"));
-        }
-        image.if_match = etag.to_owned();
-    }
-    match headers.get(header::IF_NONE_MATCH) {
-        Some(value) if value != "*" => return Err(ApiError::field("If-None-Match", "must be *")),
-        value => image.if_absent |= value.is_some(),
-    }
-    Ok(())
-}
-
 /// The image of a request, whose body is a picture, JSON, or a form with a picture. The query string and the other
 /// fields of the form are attributes.
 fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
@@ -121,7 +111,7 @@ fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
         return Err(ApiError::field("id", "differs from the id in the path: leave it out"));
     }
     image.id = rest_request.id();
-    add_condition(&mut image, &rest_request.headers)?;
+    conditions::add_to(&mut image, &rest_request.headers)?;
     let is_attribute = |(name, _): &&(String, String)| !COMMON_PARAMETERS.contains(&name.as_str());
     add_attributes(&mut image, rest_request.query.iter().filter(is_attribute))?;
     add_attributes(&mut image, rest_request.form.iter().flat_map(|form| &form.texts))?;
@@ -276,23 +266,39 @@ pub(super) async fn get_many(call: Call) -> Answer {
     Ok(json_response(&json!({ "images": answer.images.iter().map(image).collect::<Vec<_>>() })))
 }
 
-async fn delete_all(call: Call, ids: fn(&RestRequest) -> Result<Vec<String>, ApiError>) -> Answer {
-    let make = move |rest_request: &RestRequest| {
-        Ok(pb::DeleteImagesRequest {
-            collection: rest_request.collection(),
-            ids: ids(rest_request)?,
-            collection_uid: 0,
-            request_id: rest_request.request_id(),
-        })
-    };
-    let answer: pb::DeleteImagesResponse = call.call_rpc(make).await?;
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Deleted {
+    #[serde(deserialize_with = "bounded::list::<_, _, MAX_IDS>")]
+    ids: Vec<String>,
+    #[serde(default, deserialize_with = "bounded::map::<_, _, MAX_IDS>")]
+    if_match: BTreeMap<String, String>,
+}
+
+impl Deleted {
+    fn message(self, rest_request: &RestRequest) -> pb::DeleteImagesRequest {
+        let (Self { ids, if_match }, request_id) = (self, rest_request.request_id());
+        pb::DeleteImagesRequest { collection: rest_request.collection(), ids, if_match, collection_uid: 0, request_id }
+    }
+}
+
+fn deleted(answer: &pb::DeleteImagesResponse) -> Answer {
     Ok(write_response(&json!({ "deleted_count": answer.deleted_count }), answer.session_token.as_ref()))
 }
 
 pub(super) async fn delete(call: Call) -> Answer {
-    delete_all(call, |rest_request| Ok(vec![rest_request.id()])).await
+    let is_conditional = call.rest_request.headers.contains_key(header::IF_MATCH);
+    let make = |rest_request: &RestRequest| {
+        let if_match = conditions::if_match(&rest_request.headers)?.map(|etag| (rest_request.id(), etag));
+        Ok(Deleted { ids: vec![rest_request.id()], if_match: if_match.into_iter().collect() }.message(rest_request))
+    };
+    let answer: pb::DeleteImagesResponse = call.call_rpc(make).await?;
+    if is_conditional && answer.deleted_count == 0 {
+        return Err(ApiError::new(Reason::ImageChanged, "another client has changed or deleted the image").into());
+    }
+    deleted(&answer)
 }
 
 pub(super) async fn delete_many(call: Call) -> Answer {
-    delete_all(call, |rest_request| Ok(rest_request.json::<Ids>()?.ids)).await
+    deleted(&call.call_rpc(|rest_request| Ok(rest_request.json::<Deleted>()?.message(rest_request))).await?)
 }

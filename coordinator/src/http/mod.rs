@@ -9,6 +9,7 @@ mod bounded;
 mod call;
 mod cluster;
 mod collections;
+mod conditions;
 mod examples;
 mod failure;
 mod form;

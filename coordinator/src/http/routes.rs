@@ -19,7 +19,7 @@ use super::failure::RestError;
 use super::page::PageConfig;
 use super::request::RestRequest;
 use super::response::Answer;
-use super::{aliases, cluster, collections, images, ingest, list, openapi, page, search};
+use super::{aliases, cluster, collections, conditions, images, ingest, list, openapi, page, search};
 
 /// A route and its RPC.
 pub(super) struct Route {
@@ -185,6 +185,7 @@ async fn answer(route: &Route, gateway: Gateway, request: Request<Body>) -> Answ
     let query: Vec<(String, String)> =
         form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
     check_parameters(query.iter().map(|(name, _)| name), route.parameters)?;
+    conditions::check(&route.method, route.path, &parts.headers)?;
     let connection = parts.extensions.remove::<ConnectInfo>();
     let rest_request = RestRequest { path, query, headers: parts.headers, ..Default::default() };
     (route.answer)(Call { gateway, rpc: route.rpc, connection, rest_request, body }).await

@@ -63,6 +63,7 @@ fn properties(fields: BTreeMap<&str, Vec<&Value>>, comments: &HashMap<String, St
             "attributes" if !maps.is_empty() => {
                 json!({ "type": "object", "additionalProperties": schema(maps.into_iter(), comments) })
             }
+            "if_match" if !maps.is_empty() => json!({ "type": "object", "additionalProperties": { "type": "string" } }),
             _ => schema(values.into_iter(), comments),
         };
         if let Some(comment) = comments.get(name) {

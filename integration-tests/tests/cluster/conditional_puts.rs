@@ -1,4 +1,4 @@
-//! Puts with `if_match` and `if_absent` undo no write of another client.
+//! Writes with `if_match` and `if_absent` undo no write of another client.
 
 use std::time::Duration;
 
@@ -25,17 +25,17 @@ async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Optio
     Ok(None)
 }
 
-/// Adds 1 to the attribute `name` of an image, and keeps its other attributes.
-async fn increment(client: &Client, name: &str) -> Result<()> {
+/// Adds 1 to an attribute. Two writers that have read the same image put the same one.
+async fn increment(client: &Client) -> Result<()> {
     loop {
         let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?;
         let if_absent = stored.is_none();
         let Image { mut attributes, etag: if_match, .. } = stored.unwrap_or_default();
-        let count = match attributes.get(name).and_then(|value| value.kind.as_ref()) {
+        let count = match attributes.get("n").and_then(|value| value.kind.as_ref()) {
             Some(Kind::IntegerValue(count)) => *count,
             _ => 0,
         };
-        attributes.insert(name.to_owned(), integer(count + 1));
+        attributes.insert("n".to_owned(), integer(count + 1));
         let image = NewImage { attributes, if_match, if_absent, ..vector_image("a", vec![1.0, 0.0]) };
         if put(client, "counted", image).await?.is_some() {
             return Ok(());
@@ -45,14 +45,14 @@ async fn increment(client: &Client, name: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
-    const ROUNDS: i64 = 12;
+    const ROUNDS: i64 = 8;
     let cluster = Cluster::start(ClusterOptions::named("conditional_puts")).await?;
     let client = &cluster.client()?;
     client.create("counted", Some(2)).await?;
     let (names, cluster) = (["w", "x", "y", "z"], &cluster);
     let write = |name| async move {
         for round in 0..ROUNDS {
-            increment(client, name).await?;
+            increment(client).await?;
             match (name, round) {
                 ("w", 2) => {
                     let request = SetGroupCountRequest { group_count: 1, ..Default::default() };
@@ -66,7 +66,7 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
     };
     try_join_all(names.map(write)).await?;
     let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?.context("it is gone")?;
-    ensure!(stored.attributes == names.map(|name| (name.to_owned(), integer(ROUNDS))).into(), "{stored:?}");
+    ensure!(stored.attributes == [("n".to_owned(), integer(4 * ROUNDS))].into(), "{stored:?}");
     cluster.restart(0)?;
     let are_equal = async |_: &Cluster, status: GetClusterStatusResponse| {
         let is_equal =
@@ -96,7 +96,7 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
     let etag = async || anyhow::Ok(client.get("conditions", "a").await?.context("it is gone")?.etag);
 
     ensure!(put(image(1.0, "0")).await?.is_none() && put(image(1.0, "")).await? == Some(PutEffect::Created));
-    ensure!(put(image(1.0, "")).await? == Some(PutEffect::Unchanged) && put(image(2.0, "")).await?.is_none());
+    ensure!(put(image(1.0, "")).await?.is_none() && put(image(2.0, "")).await?.is_none());
     let first = etag().await?;
     ensure!(put(image(2.0, &first)).await? == Some(PutEffect::Replaced));
     ensure!(put(image(3.0, &first)).await?.is_none(), "the etag covers an embedding that was put");
@@ -107,7 +107,11 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
     );
     ensure!(put(image(4.0, "")).await?.is_some(), "an image that has expired is absent");
     let last = etag().await?;
-    client.delete("conditions", &["a"]).await?;
+    for (etag, deleted) in [(&first, 0), (&last, 1)] {
+        let (collection, if_match) = ("conditions".into(), [("a".into(), etag.clone())].into());
+        let request = DeleteImagesRequest { collection, ids: vec!["a".into()], if_match, ..Default::default() };
+        ensure!(client.images().delete_images(request).await?.get_ref().deleted_count == deleted);
+    }
     ensure!(put(image(4.0, &last)).await?.is_none(), "a deleted image does not come back");
     Ok(())
 }

@@ -156,17 +156,19 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     let image = rest.json(200, Method::GET, &format!("{PICTURES}/images/a%2Fb%20%231.jpg"), Value::Null).await?;
     ensure!(image["content_digest"].as_str().map(str::len) == Some(64), "{image}");
     let etag = format!("{}", image["etag"]);
-    for (name, value, query, status) in [
-        ("If-None-Match", "*", "price=6", 412),
-        ("If-Match", "\"0\"", "price=6", 412),
-        ("If-Match", "*", "price=6", 400),
-        ("If-Match", &etag, "price=6", 200),
-        ("If-None-Match", "*", "price=6", 200),
-        ("If-Match", &etag, "price=7", 412),
+    for (method, (name, value), path, status) in [
+        ("PUT", ("If-None-Match", "*"), "/a%2Fb%20%231.jpg?price=6", 412),
+        ("PUT", ("If-Match", "*"), "/a%2Fb%20%231.jpg?price=6", 400),
+        ("PUT", ("Accept", "*/*"), "/a%2Fb%20%231.jpg?if_absent=true", 400),
+        ("PUT", ("If-Match", &etag), "/a%2Fb%20%231.jpg?price=6", 200),
+        ("PUT", ("If-Match", &etag), "/a%2Fb%20%231.jpg?price=6", 412),
+        ("DELETE", ("If-Match", &etag), "/a%2Fb%20%231.jpg", 412),
+        ("DELETE", ("If-None-Match", "*"), "/a%2Fb%20%231.jpg", 400),
     ] {
-        let uri = format!("http://127.0.0.1:{}{PICTURES}/images/a%2Fb%20%231.jpg?{query}", rest.port);
-        let answer = rest.http.request(Request::put(uri).header(name, value).body(Full::new(one.clone()))?).await?;
-        ensure!(answer.status() == status, "{name}: {value}, {query}: {answer:?}");
+        let uri = format!("http://127.0.0.1:{}{PICTURES}/images{path}", rest.port);
+        let request = Request::builder().method(method).uri(uri).header(name, value);
+        let answer = rest.http.request(request.body(Full::new(one.clone()))?).await?;
+        ensure!(answer.status() == status, "{method} {path}, {name}: {value}: {answer:?}");
     }
     rest.put("a%2Fb%20%231.jpg", "price=5&colour=red", &one).await?;
     let thumbnail = format!("{PICTURES}/images/a%2Fb%20%231.jpg/thumbnail?consistency=any");

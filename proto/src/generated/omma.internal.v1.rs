@@ -1500,13 +1500,19 @@ impl ::prost::Name for PutRecord {
         "/omma.internal.v1.PutRecord".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteRecords {
     #[prost(string, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The record that each id must still have, or it is not deleted. Empty: deletes any record.
     #[prost(uint64, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<u64>,
+    /// The etags that some of the images must still have, by id. Empty until the cluster has feature level 4.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub expected_etags: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for DeleteRecords {
     const NAME: &'static str = "DeleteRecords";
@@ -2888,7 +2894,8 @@ pub struct ObservedReplica {
     pub committed_index: u64,
     #[prost(uint64, tag = "10")]
     pub applied_index: u64,
-    /// Enough images are in the replica's graphs for it to accept writes as the leader.
+    /// The replica would accept pictures as the leader: its node has the cluster's model, and enough images are in its graphs.
+    /// For the metadata group, only the model counts.
     #[prost(bool, tag = "11")]
     pub may_lead: bool,
     #[prost(uint64, tag = "12")]
@@ -3939,7 +3946,7 @@ impl ::prost::Name for PutImagesResponse {
         "/omma.internal.v1.PutImagesResponse".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteImagesRequest {
     #[prost(message, optional, tag = "1")]
     pub target: ::core::option::Option<Target>,
@@ -3947,6 +3954,12 @@ pub struct DeleteImagesRequest {
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// See omma.v1.DeleteImagesRequest.if_match.
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub if_match: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for DeleteImagesRequest {
     const NAME: &'static str = "DeleteImagesRequest";

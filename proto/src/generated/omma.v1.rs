@@ -3228,7 +3228,7 @@ pub struct NewImage {
     #[prost(bool, tag = "5")]
     pub reencode: bool,
     /// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
-    /// its error is IMAGE_CHANGED: read the image again. A put that would change nothing succeeds. Empty: no condition.
+    /// its error is IMAGE_CHANGED: read the image again. Empty: no condition.
     #[prost(string, tag = "6")]
     pub if_match: ::prost::alloc::string::String,
     /// Like if_match, but there must be no image with this id. An image that has expired counts as absent.
@@ -3460,7 +3460,7 @@ impl ::prost::Name for BatchGetImagesResponse {
         "/omma.v1.BatchGetImagesResponse".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteImagesRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
@@ -3473,6 +3473,12 @@ pub struct DeleteImagesRequest {
     /// See IngestImagesRequest.collection_uid.
     #[prost(uint64, tag = "4")]
     pub collection_uid: u64,
+    /// For some of the ids, the Image.etag that the image must still have. Otherwise it stays, and is not counted.
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub if_match: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for DeleteImagesRequest {
     const NAME: &'static str = "DeleteImagesRequest";
@@ -3486,7 +3492,7 @@ impl ::prost::Name for DeleteImagesRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteImagesResponse {
-    /// Number of images that existed.
+    /// Number of images that were deleted.
     #[prost(uint32, tag = "1")]
     pub deleted_count: u32,
     #[prost(message, optional, tag = "2")]
@@ -3701,7 +3707,7 @@ impl ::prost::Name for DeleteMatchingImagesRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteMatchingImagesResponse {
-    /// May be too low if a shard node has failed during the call.
+    /// May be too low if a shard node or a coordinator has failed during the call.
     #[prost(uint64, tag = "1")]
     pub deleted_count: u64,
     /// Number of images that still satisfy the filter. If it is not 0, call again with collection_uid.

@@ -20,7 +20,7 @@ use crate::group::state_machine::StateError;
 use crate::images::colours::{self, add_colours};
 use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metadata::feature_level::{ALIASES_AND_TIMES, CONDITIONAL_PUTS, NEW_THUMBNAILS, REMEMBERED_REQUESTS};
+use crate::metadata::feature_level::{ALIASES_AND_TIMES, CONDITIONAL_WRITES, NEW_THUMBNAILS, REMEMBERED_REQUESTS};
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
@@ -73,7 +73,11 @@ impl ShardApi {
     ) -> ApiResult<DeleteImagesResponse> {
         let (shard, target) = self.shard(request.target)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
-        let command = Command::Delete(DeleteRecords { ids: request.ids, keys: vec![] });
+        if !request.if_match.is_empty() {
+            check_conditions_known(&self.node)?;
+        }
+        let command =
+            Command::Delete(DeleteRecords { ids: request.ids, keys: vec![], expected_etags: request.if_match });
         let (outcome, applied_index) =
             shard.propose_command(self.command(&target, request.request_id, command), deadline).await?;
         Ok(DeleteImagesResponse { deleted_count: outcome.deleted_count, applied_index })
@@ -158,9 +162,8 @@ impl RecordBuilder<'_> {
         let NewImage { id, content, mut attributes, reencode, if_match, if_absent } = image;
         let level = self.node.metadata.current().feature_level;
         let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
-        if expected_etag.is_some() && level < CONDITIONAL_PUTS {
-            let problem = "some nodes run a version without if_match and if_absent: finish the upgrade first";
-            return Err(ApiError::new(Reason::UpgradePending, problem));
+        if expected_etag.is_some() {
+            check_conditions_known(self.node)?;
         }
         let (embedding, thumbnail, content_digest) = match content {
             Some(Content::Embedding(embedding)) => {
@@ -218,6 +221,14 @@ impl RecordBuilder<'_> {
             }
         }
     }
+}
+
+/// Replicas of an older version would ignore a condition.
+fn check_conditions_known(node: &Node) -> ApiResult<()> {
+    if node.metadata.current().feature_level >= CONDITIONAL_WRITES {
+        return Ok(());
+    }
+    Err(ApiError::new(Reason::UpgradePending, "some nodes run a version without if_match and if_absent"))
 }
 
 fn image_changed() -> ApiError {

@@ -162,7 +162,7 @@ mod tests {
                         true => apply_one(&state, i, put(&mut rng, n)),
                         false => {
                             let ids = vec![format!("i{n}")];
-                            apply_one(&state, i, Command::Delete(DeleteRecords { ids, keys: vec![] }));
+                            apply_one(&state, i, Command::Delete(DeleteRecords { ids, ..Default::default() }));
                         }
                     }
                 }
@@ -207,7 +207,7 @@ mod tests {
         assert!(matches!(state.backup_snapshot(UID), Err(StateError::TooManyBackups(MAX_SNAPSHOTS))));
         let of_another = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
         assert!(matches!(of_another, Err(StateError::BackupExpired)));
-        apply(&state, 2, Command::Delete(DeleteRecords { ids: vec!["i1".into()], keys: vec![] }));
+        apply(&state, 2, Command::Delete(DeleteRecords { ids: vec!["i1".into()], ..Default::default() }));
         assert_eq!(read_all(&state, &backup_snapshots[1], 10).unwrap().len(), 1);
         let long_ago = Instant::now().checked_sub(IDLE_TIMEOUT).unwrap();
         let open = &state.inner.backup_snapshots.0;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ImageCommand, ImageOutcome, ImageRefusal, PutRecord};
+use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutRecord};
 use omma_proto::v1::AttributeValue;
 use prost::Message;
 
@@ -42,7 +42,7 @@ pub(super) fn fingerprint(command: &Command) -> Bytes {
         }
         Command::Delete(delete) => {
             add(&mut hasher, b"delete");
-            delete.ids.iter().for_each(|id| add(&mut hasher, id.as_bytes()));
+            delete.ids.iter().for_each(|id| add_deleted(&mut hasher, delete, id));
         }
         Command::Drop(_) => add(&mut hasher, b"drop"),
         // These carry no request id.
@@ -53,6 +53,13 @@ pub(super) fn fingerprint(command: &Command) -> Bytes {
 
 fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
     hasher.update(&(bytes.len() as u64).to_le_bytes()).update(bytes);
+}
+
+fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
+    add(hasher, id.as_bytes());
+    if let Some(etag) = delete.expected_etags.get(id) {
+        add(hasher, etag.as_bytes());
+    }
 }
 
 fn add_record(hasher: &mut blake3::Hasher, record: &PutRecord) {
@@ -95,7 +102,7 @@ pub(super) fn parts(command: &Command) -> Vec<u64> {
             put.records.iter().map(of).collect()
         }
         Command::Delete(delete) => {
-            let of = |id: &String| part(b"delete", id, |hasher| add(hasher, id.as_bytes()));
+            let of = |id: &String| part(b"delete", id, |hasher| add_deleted(hasher, delete, id));
             delete.ids.iter().map(of).collect()
         }
         _ => Vec::new(),
@@ -120,7 +127,7 @@ pub(super) fn refused(why: ImageRefusal) -> ImageOutcome {
 mod tests {
     use super::*;
     use crate::images::colours::{self, add_colours};
-    use omma_proto::internal::v1::{DeleteRecords, PutRecords};
+    use omma_proto::internal::v1::PutRecords;
 
     fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
         let mut record = PutRecord {
@@ -150,7 +157,7 @@ mod tests {
         let delete = |ids: &[&str]| {
             fingerprint(&Command::Delete(DeleteRecords {
                 ids: ids.iter().map(|id| (*id).to_owned()).collect(),
-                keys: vec![],
+                ..Default::default()
             }))
         };
         assert_ne!(delete(&["a", "b"]), delete(&["ab"]));

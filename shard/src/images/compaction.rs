@@ -88,7 +88,7 @@ mod tests {
         let state = open(&dir);
         let removed = |state: &ImageState| state.data().removed_bytes.load(Ordering::Relaxed);
         let drop_collection = Command::Drop(DropRecords {});
-        let delete = Command::Delete(DeleteRecords { ids: vec!["i9".to_owned()], keys: vec![] });
+        let delete = Command::Delete(DeleteRecords { ids: vec!["i9".to_owned()], ..Default::default() });
         let commands = [(put(&images(10)), 0), (put(&images(4)), 4), (delete, 1), (drop_collection, 9)];
         for (index, (command, images)) in (1..).zip(commands) {
             let before = removed(&state);

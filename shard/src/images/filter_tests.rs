@@ -66,7 +66,7 @@ impl History {
             (0..self.rng.random_range(1..8)).map(|_| format!("i{}", self.rng.random_range(0..300))).collect();
         if self.rng.random_bool(0.2) {
             ids.iter().for_each(|id| drop((self.model.remove(id), self.created.remove(id))));
-            return (self.index, Command::Delete(DeleteRecords { ids, keys: vec![] }));
+            return (self.index, Command::Delete(DeleteRecords { ids, ..Default::default() }));
         }
         let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng), attributes(&mut self.rng))).collect();
         self.model.extend(items.iter().cloned().map(|(id, v, attributes)| (id, (v, attributes))));
@@ -151,7 +151,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
     // After the checkpoint, one image is deleted, one changes and one is new.
-    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i3".into()], keys: vec![] }));
+    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i3".into()], ..Default::default() }));
     apply(
         &state,
         42,

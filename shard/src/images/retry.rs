@@ -164,7 +164,8 @@ mod tests {
             Command::Delete(DeleteRecords { ids, .. }) => ids,
             other => panic!("{other:?}"),
         };
-        let delete = Command::Delete(DeleteRecords { ids: vec!["a".into(), "b".into(), "c".into()], keys: vec![] });
+        let delete =
+            Command::Delete(DeleteRecords { ids: vec!["a".into(), "b".into(), "c".into()], ..Default::default() });
         let known = [None, Some(1), None];
         assert_eq!(ids(remaining(delete.clone(), &known).unwrap()), ["a", "c"]);
         assert!(remaining(delete, &[Some(1); 3]).is_none());

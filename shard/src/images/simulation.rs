@@ -53,7 +53,7 @@ impl Log {
             let command = match rng.random_bool(0.3) {
                 true => {
                     ids.iter().for_each(|id| drop(log.model.remove(id)));
-                    Command::Delete(DeleteRecords { ids, keys: vec![] })
+                    Command::Delete(DeleteRecords { ids, ..Default::default() })
                 }
                 false => {
                     let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();

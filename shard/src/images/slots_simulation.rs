@@ -153,7 +153,7 @@ impl World {
             let command = match items[0].1 {
                 None => Command::Delete(DeleteRecords {
                     ids: items.iter().map(|(id, _)| id.clone()).collect(),
-                    keys: vec![],
+                    ..Default::default()
                 }),
                 Some(_) => {
                     let record = |(id, v): &(String, Option<Vec<f32>>)| PutRecord {

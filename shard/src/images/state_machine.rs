@@ -216,7 +216,9 @@ impl<'a> PendingChanges<'a> {
         let mut effects = Vec::with_capacity(put.records.len());
         let expiry = Expiry { attribute: put.expiry_attribute, until: create_time::timestamp(put.put_micros) };
         for (position, record) in put.records.into_iter().enumerate() {
-            if !self.meets_condition(uid, &record, &expiry)? {
+            if let Some(expected) = &record.expected_etag
+                && self.etag(uid, &record.id, Some(&expiry))? != *expected
+            {
                 effects.push(PutEffect::Unspecified as i32);
                 continue;
             }

@@ -112,7 +112,7 @@ impl History {
             (0..self.rng.random_range(1..8)).map(|_| format!("i{}", self.rng.random_range(0..300))).collect();
         if self.rng.random_bool(0.25) {
             ids.iter().for_each(|id| drop(self.model.remove(id)));
-            return (self.index, Command::Delete(DeleteRecords { ids, keys: vec![] }));
+            return (self.index, Command::Delete(DeleteRecords { ids, ..Default::default() }));
         }
         let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng))).collect();
         self.model.extend(items.iter().cloned());

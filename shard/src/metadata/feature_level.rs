@@ -22,11 +22,11 @@ pub(crate) const NEW_THUMBNAILS: u32 = 3;
 /// Every write takes effect once: the metadata remember requests, and shard groups recognise a retry whose alias was switched.
 pub(crate) const REMEMBERED_REQUESTS: u32 = 3;
 
-/// A put may have a condition on the stored image.
-pub(crate) const CONDITIONAL_PUTS: u32 = 4;
+/// A put or a delete may have a condition on the stored image.
+pub(crate) const CONDITIONAL_WRITES: u32 = 4;
 
 /// The highest level that this version knows.
-pub(crate) const NEWEST: u32 = CONDITIONAL_PUTS;
+pub(crate) const NEWEST: u32 = CONDITIONAL_WRITES;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {

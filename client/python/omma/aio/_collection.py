@@ -391,6 +391,15 @@ class Collection:
             deleted, uid = deleted + response.deleted_count, response.collection_uid
         return deleted
 
+    async def delete_if(self, stored: Image) -> bool:
+        """Deletes an image, unless another client has changed or deleted it since it was read. Returns whether it did."""
+        request = pb.DeleteImagesRequest(
+            collection=self.name, ids=[stored.id], if_match={stored.id: stored.etag}, request_id=new_request_id()
+        )
+        response = await self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
+        self._connection.session.record(response.session_token)
+        return response.deleted_count > 0
+
     async def _delete_matching(self, where: Where) -> int:
         matching = await self.count(where)
         if matching and matching == await self.count():

@@ -58,6 +58,19 @@ pub(crate) fn image(
     }
 }
 
+/// Checks the conditions of a delete, whose `ids` are sorted.
+pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<(), ApiError> {
+    at_most("if_match", ["has", "entries"], etags.len(), "ids", ids.len())?;
+    for (id, etag) in etags {
+        image_id("if_match", id)?;
+        bytes_at_most("if_match", etag.len(), "etag bytes", MAX_ETAG_BYTES)?;
+        if etag.is_empty() || ids.binary_search(id).is_err() {
+            return Err(ApiError::field("if_match", format!("needs an etag for {id:?}, and that id among the ids")));
+        }
+    }
+    Ok(())
+}
+
 /// Checks the id of a new image.
 pub(crate) fn new_id(field: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
     let (actual, limit) = (id.len(), limits.max_id_bytes);

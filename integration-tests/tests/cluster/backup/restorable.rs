@@ -66,7 +66,7 @@ async fn what_was_accepted_is_restored() -> Result<()> {
 async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let options = ClusterOptions::single("restorable_largest").coordinator_flags(&["--max-message-bytes=2097152"]);
+    let options = ClusterOptions::single("restorable_largest").coordinator_flags(&["--max-message-bytes=17825792"]);
     let cluster = Cluster::start(options).await?;
     let (omma, place) = (connect(&cluster).await?, backups.place("a")?);
     let collection = cluster.client()?.create("a", Some(MAX_DIMENSION)).await?;
@@ -77,11 +77,11 @@ async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Re
         thumbnail: vec![7; 1 << 20],
         ..BackupImage::default()
     };
-    for id in ["1", "2", "3"] {
-        omma.restore_images(&collection, vec![BackupImage { id: id.into(), ..image.clone() }]).await?;
+    for id in 0..20 {
+        omma.restore_images(&collection, vec![BackupImage { id: id.to_string(), ..image.clone() }]).await?;
     }
     backups.succeed(&cluster, &["backup", "a", "--to", &place]).await?;
-    ensure!(backups.succeed(&cluster, &["restore", "--from", &place, "--as", "b"]).await?["images"] == 3);
+    ensure!(backups.succeed(&cluster, &["restore", "--from", &place, "--as", "b"]).await?["images"] == 20);
     Ok(())
 }
 

@@ -37,6 +37,12 @@ impl PendingChanges<'_> {
                 existed.push(false);
                 continue;
             }
+            if let Some(expected) = delete.expected_etags.get(&id)
+                && self.etag(uid, &id, None)? != *expected
+            {
+                existed.push(false);
+                continue;
+            }
             self.note_removal(uid, keys::record_key(index, position), &id);
             existed.push(self.delete_id(uid, id)?);
         }
@@ -114,13 +120,11 @@ impl PendingChanges<'_> {
         }
     }
 
-    /// Whether the stored image is the one that `record` expects. A record that changes nothing undoes nothing either.
-    pub(super) fn meets_condition(&self, uid: u64, record: &PutRecord, expiry: &Expiry) -> Result<bool, StateError> {
-        let Some(expected) = &record.expected_etag else { return Ok(true) };
-        let Some(key) = self.key_of(uid, &record.id)? else { return Ok(expected.is_empty()) };
-        let stored = self.record(uid, key)?.filter(|stored| !expiry.includes(&stored.attributes));
-        let Some(stored) = stored else { return Ok(expected.is_empty()) };
-        Ok(etag::of(&stored, || self.embedding(uid, key))? == *expected || self.is_unchanged(uid, key, record)?)
+    /// The etag of an image; empty if there is none, or if it has expired.
+    pub(super) fn etag(&self, uid: u64, id: &str, expiry: Option<&Expiry>) -> Result<String, StateError> {
+        let Some(key) = self.key_of(uid, id)? else { return Ok(String::new()) };
+        let stored = self.record(uid, key)?.filter(|stored| !expiry.is_some_and(|e| e.includes(&stored.attributes)));
+        stored.map_or(Ok(String::new()), |stored| etag::of(&stored, || self.embedding(uid, key)))
     }
 
     /// Whether the record under `key` has the same content as `record`.

@@ -29,7 +29,7 @@ fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
 
 fn delete(ids: &[&str]) -> Bytes {
     let ids = ids.iter().map(|id| (*id).to_owned()).collect();
-    let command = Some(Command::Delete(DeleteRecords { ids, keys: vec![] }));
+    let command = Some(Command::Delete(DeleteRecords { ids, ..Default::default() }));
     ImageCommand { collection_uid: 1, command, ..ImageCommand::default() }.encode_to_vec().into()
 }
 
@@ -115,7 +115,7 @@ fn a_request_id_stands_for_one_request() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("r", &["a"], 1.0));
-    let delete = Command::Delete(DeleteRecords { ids: vec!["a".into()], keys: vec![] });
+    let delete = Command::Delete(DeleteRecords { ids: vec!["a".into()], ..Default::default() });
     let others = [put("r", &["b"], 1.0), put("r", &["a"], -1.0), crate::images::command::encode("r", 1, delete)];
     for (other, index) in others.iter().zip(2..) {
         assert_eq!(run(&mut p, index, other).refusal(), ImageRefusal::RequestIdReused);

@@ -68,7 +68,7 @@ fn recall_counts_missed_images_but_not_later_changes() {
     assert_eq!(state.recall(&answered, || false).unwrap(), None);
 
     let ids = vec![answered.hits[0].id.clone()];
-    apply(&state, 2, Command::Delete(DeleteRecords { ids, keys: vec![] }));
+    apply(&state, 2, Command::Delete(DeleteRecords { ids, ..Default::default() }));
     apply(&state, 3, put(&[("new".to_owned(), answered.query.clone())]));
     assert_eq!(measured(&answered), Recall { expected: 9, found: 9 });
 }

@@ -53,7 +53,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     until("the graph has all images", || state.stats().unindexed == 0);
-    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i0".into()], keys: vec![] }));
+    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i0".into()], ..Default::default() }));
     state.flush().unwrap();
     let (covered, digest) = (state.stats().checkpoint, state.stats().digest);
     drop(state);
@@ -98,7 +98,7 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
         apply(&state, index, put(chunk));
     }
     until("a checkpoint is written", || state.stats().checkpoint > 0);
-    apply(&state, 30, Command::Delete(DeleteRecords { ids: vec!["i0".into()], keys: vec![] }));
+    apply(&state, 30, Command::Delete(DeleteRecords { ids: vec!["i0".into()], ..Default::default() }));
     state.flush().unwrap();
     drop(state);
 
@@ -144,7 +144,7 @@ fn deleted_images_leave_the_checkpoint() {
     let items: Vec<_> = (0..3_900).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     let delete = |range: Range<usize>| {
         let ids = items[range].iter().map(|(id, _)| id.clone()).collect();
-        Command::Delete(DeleteRecords { ids, keys: vec![] })
+        Command::Delete(DeleteRecords { ids, ..Default::default() })
     };
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items.chunks(100)) {

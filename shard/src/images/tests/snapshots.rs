@@ -63,7 +63,7 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
             ids[from..from + 20].iter().map(|id| (id.clone(), unit(rng))).collect()
         };
         later.push(put(&some(0, &mut rng)));
-        later.push(Command::Delete(DeleteRecords { ids: ids[10..30].to_vec(), keys: vec![] }));
+        later.push(Command::Delete(DeleteRecords { ids: ids[10..30].to_vec(), ..Default::default() }));
         later.push(put(&some(10, &mut rng)[10..]));
     }
     for (index, command) in (91..).zip(later.clone()) {
