@@ -1,13 +1,14 @@
 //! Tells a new version of a picture from another picture.
 
 use bytes::Bytes;
-use omma_client::proto::Query;
+use omma_client::proto::Hit;
 use omma_client::{ClientError, Omma, SearchOptions, query};
 
 use crate::exit::is_unavailable;
 
-/// Least score of a picture that was recompressed, brightened, or cropped a little. Other pictures of the same things
-/// have about 0.7.
+/// Least relevance of a picture that was recompressed, brightened, or cropped a little.
+const MIN_RELEVANCE: f32 = 0.967;
+/// The same as a score of the built-in model, for models that are not calibrated.
 const MIN_SCORE: f32 = 0.85;
 /// Hits among which the old version is looked for.
 const HITS: u32 = 100;
@@ -19,11 +20,26 @@ pub(super) async fn is_near_duplicate(
     id: &str,
     picture: Bytes,
 ) -> Result<bool, ClientError> {
-    let query = Query { min_score: Some(MIN_SCORE), ..query::picture(picture, HITS) };
-    match omma.search(collection, query, &SearchOptions::default()).await {
-        Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id)),
+    match omma.search(collection, query::picture(picture, HITS), &SearchOptions::default()).await {
+        Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id && is_version(hit))),
         Err(error) if is_unavailable(&error) => Err(error),
         // The picture is damaged, or the key does not permit searches.
         Err(_) => Ok(false),
+    }
+}
+
+fn is_version(hit: &Hit) -> bool {
+    hit.relevance.map_or(hit.score >= MIN_SCORE, |relevance| relevance >= MIN_RELEVANCE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_score_only_counts_without_a_relevance() {
+        let is_version = |score, relevance| is_version(&Hit { score, relevance, ..Hit::default() });
+        assert!(!is_version(0.87, Some(0.94)) && is_version(0.8, Some(0.98)));
+        assert!(is_version(0.87, None) && !is_version(0.8, None));
     }
 }

@@ -13,7 +13,6 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector;
 use quick_cache::sync::Cache;
-use tokenizers::Tokenizer;
 use tokio::sync::{Mutex, Semaphore};
 
 use super::error::{Problem, unreadable};
@@ -72,7 +71,7 @@ impl TextTower {
         let digest = graph.digest("text tower")?;
         // A large vocabulary takes as long to parse as the graph to load.
         let (session, parsed) = std::thread::scope(|scope| {
-            let parsing = std::thread::Builder::new().spawn_scoped(scope, || Tokenizer::from_bytes(&tokenizer))?;
+            let parsing = std::thread::Builder::new().spawn_scoped(scope, || tokens::parse(&tokenizer))?;
             let session = super::session::build(runtime, "text tower", graph, how);
             Ok::<_, Problem>((session, parsing.join().unwrap_or_else(|_| Err("its parser panicked".into()))))
         })?;

@@ -1,7 +1,11 @@
 //! Converts texts to token ids by the model's `tokenizer.json`.
 
+use tokenizers::models::bpe::BPE;
 use tokenizers::utils::padding::{PaddingParams, PaddingStrategy};
-use tokenizers::{PostProcessor, Tokenizer, TruncationParams};
+use tokenizers::{
+    DecoderWrapper, NormalizerWrapper, PostProcessor, PostProcessorWrapper, PreTokenizerWrapper, Tokenizer,
+    TokenizerImpl, TruncationParams,
+};
 
 use super::settings::{Padding, TextSettings};
 use crate::error::Problem;
@@ -23,6 +27,13 @@ pub(super) struct Tokens {
 /// The error for a problem with the tokenizer.
 pub(super) fn unusable(problem: Problem) -> Problem {
     format!("its tokenizer.json cannot be used: {problem}").into()
+}
+
+/// Parses a `tokenizer.json`. Byte-pair encoding is tried first: to detect the kind by itself, the library copies the
+/// vocabulary several times, which takes seconds for SigLIP 2.
+pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, Problem> {
+    type BytePairs = TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
+    BytePairs::from_bytes(json).map(Tokenizer::from).or_else(|_| Tokenizer::from_bytes(json))
 }
 
 impl TextTokenizer {

@@ -14,8 +14,7 @@ const OPSET: i64 = 20;
 const IR_VERSION: i64 = 9;
 /// The domain of ONNX Runtime's own operators, and those of them that are used.
 const RUNTIME_DOMAIN: &str = "com.microsoft";
-const RUNTIME_OPERATORS: [&str; 5] =
-    ["FastGelu", "MatMulIntegerToFloat", "MatMulNBits", "MultiHeadAttention", "QuickGelu"];
+const RUNTIME_OPERATORS: [&str; 4] = ["FastGelu", "MatMulIntegerToFloat", "MultiHeadAttention", "QuickGelu"];
 
 /// A graph for the runtime, which copies both parts.
 pub(crate) struct BuiltGraph {

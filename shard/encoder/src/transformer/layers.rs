@@ -36,8 +36,7 @@ pub(super) struct Layers<'a> {
     pub graph: GraphBuilder,
     pub tensors: &'a Tensors,
     pub precision: Precision,
-    architecture: Architecture,
-    config: TowerConfig,
+    pub config: TowerConfig,
     /// Whether a token only attends to itself and earlier ones.
     is_causal: bool,
 }
@@ -49,7 +48,6 @@ impl<'a> Layers<'a> {
             graph: GraphBuilder::default(),
             tensors: &model.tensors,
             precision,
-            architecture,
             config: if is_for_texts { model.config.texts } else { model.config.pictures },
             is_causal: is_for_texts && architecture == Architecture::Clip,
         }
@@ -76,17 +74,10 @@ impl<'a> Layers<'a> {
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
 
-    /// For any activations. After attention and after the activation function, a few channels are far larger than the others.
-    fn operand(&self, x: &Value) -> Operand {
-        if self.precision == Precision::Int8 { Operand::Blocks(x.clone()) } else { Operand::Floats(x.clone()) }
-    }
-
-    /// For the result of a normalisation. SigLIP's channels are then even enough for the quicker way: that was measured.
-    fn normed_operand(&mut self, x: &Value) -> Operand {
-        match (self.precision, self.architecture) {
-            (Precision::Int8, Architecture::Siglip) => Operand::bytes(&mut self.graph, x),
-            _ => self.operand(x),
-        }
+    /// Prepares `x` for the linear layer `name`, and for others with the same inputs.
+    fn operand(&mut self, x: &Value, name: &str) -> Result<Operand, Problem> {
+        let [_, inputs] = self.tensors.shape(&format!("{name}.weight"))?;
+        Ok(Operand::new(&mut self.graph, x, inputs, self.precision))
     }
 
     pub(super) fn linear(&mut self, x: &Operand, name: &str) -> Result<Value, Problem> {
@@ -97,7 +88,7 @@ impl<'a> Layers<'a> {
     }
 
     /// Multi-head attention of queries to keys and values.
-    pub(super) fn attend(&mut self, [queries, keys, values]: [&Value; 3], is_causal: bool) -> Value {
+    fn attend(&mut self, [queries, keys, values]: [&Value; 3], is_causal: bool) -> Value {
         let heads = Attribute::int("num_heads", self.config.heads as i64);
         let causal = Attribute::int("unidirectional", is_causal.into());
         self.graph.op_with("MultiHeadAttention", &[queries, keys, values], [heads, causal])
@@ -105,10 +96,10 @@ impl<'a> Layers<'a> {
 
     pub(super) fn mlp(&mut self, x: &Value, name: &str) -> Result<Value, Problem> {
         let is_gated = self.config.activation == Activation::SwiGlu;
-        let [first, second] = if is_gated { ["weights_in", "weights_out"] } else { ["fc1", "fc2"] };
-        let (x, second) = (self.normed_operand(x), format!("{name}.{second}"));
-        let (x, [_, width]) =
-            (self.linear(&x, &format!("{name}.{first}"))?, self.tensors.shape(&format!("{second}.weight"))?);
+        let names = if is_gated { ["weights_in", "weights_out"] } else { ["fc1", "fc2"] };
+        let [first, second] = names.map(|layer| format!("{name}.{layer}"));
+        let x = self.operand(x, &first)?;
+        let (x, [_, width]) = (self.linear(&x, &first)?, self.tensors.shape(&format!("{second}.weight"))?);
         let x = match self.config.activation {
             Activation::Gelu => self.graph.op("Gelu", &[&x]),
             Activation::TanhGelu => self.graph.op("FastGelu", &[&x]),
@@ -119,7 +110,7 @@ impl<'a> Layers<'a> {
                 self.graph.op("Mul", &[&gate, &x])
             }
         };
-        let x = self.operand(&x);
+        let x = self.operand(&x, &second)?;
         self.linear(&x, &second)
     }
 
@@ -143,20 +134,20 @@ impl<'a> Layers<'a> {
         let name = |layer: &str| format!("{block}.{layer}");
         let [queries, keys, values, after] = names.attention.map(name);
         let normed = self.norm(x, &name(names.norms[0]))?;
-        let all = self.normed_operand(&normed);
+        let all = self.operand(&normed, &keys)?;
         let (keys, values) = (self.linear(&all, &keys)?, self.linear(&all, &values)?);
         let (x, asking) = match output {
             Output::All => (x.clone(), all),
             Output::First | Output::Last => {
                 let (start, end) = if output == Output::First { (0, 1) } else { (-1, i64::MAX) };
                 let [x, normed] = [x, &normed].map(|tokens| self.graph.slice(tokens, 1, start, end));
-                (x, self.operand(&normed))
+                (x, self.operand(&normed, &queries)?)
             }
         };
         let queries = self.linear(&asking, &queries)?;
         // The last token of a text sees all others anyway.
         let attended = self.attend([&queries, &keys, &values], self.is_causal && output == Output::All);
-        let attended = self.operand(&attended);
+        let attended = self.operand(&attended, &after)?;
         let attended = self.linear(&attended, &after)?;
         let attended = self.optional("Mul", attended, &name("layer_scale1.lambda1"))?;
         let x = self.graph.op("Add", &[&x, &attended]);

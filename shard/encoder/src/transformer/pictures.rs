@@ -120,8 +120,10 @@ impl Layers<'_> {
         self.graph.op("Expand", &[token, &shape])
     }
 
-    /// One learned query attends to all tokens (Lee et al. 2019). It stays in floats: this is a hundredth of the work, and
-    /// no later layer evens out its errors.
+    /// One learned query attends to all tokens (Lee et al. 2019). It stays in floats: no later layer evens out its errors.
+    ///
+    /// With one query, no token needs a key or a value: the keys' weights are applied to the query, and the values' weights
+    /// to the weighted mean of the tokens. The keys' bias is the same for all tokens, so the softmax ignores it.
     fn attention_pooling(&mut self, x: &Value, head: &str) -> Result<Value, Problem> {
         self.precision = Precision::Float;
         let [weights, biases] = ["weight", "bias"].map(|part| format!("{head}.attention.in_proj_{part}"));
@@ -133,14 +135,27 @@ impl Layers<'_> {
             );
         }
         let probe = self.weights(&format!("{head}.probe"))?;
-        let probe = self.for_each_picture(&probe, x);
-        let [queries, keys, values] = [(0, &probe), (1, x), (2, x)].map(|(part, x)| {
-            let numbers = &weights[part * inputs * inputs..][..inputs * inputs];
-            let product = Operand::Floats(x.clone()).times(&mut self.graph, &Matrix { numbers, inputs });
-            let bias = self.graph.floats(&[inputs], &biases[part * inputs..][..inputs]);
-            self.graph.op("Add", &[&product, &bias])
+        let (graph, heads) = (&mut self.graph, self.config.heads as i64);
+        let [of_queries, of_keys, of_values] =
+            [0, 1, 2].map(|part| &weights[part * inputs * inputs..][..inputs * inputs]);
+        let [query_bias, value_bias] = [0, 2].map(|part| graph.floats(&[inputs], &biases[part * inputs..][..inputs]));
+        let [of_keys, of_values] = [of_keys, of_values].map(|numbers| {
+            let matrix = graph.floats(&[inputs, inputs], numbers);
+            graph.reshape(&matrix, &[heads, -1, inputs as i64])
         });
-        let x = self.attend([&queries, &keys, &values], false);
+        let query = Operand::Floats(probe).times(graph, &Matrix { numbers: of_queries, inputs });
+        let (query, scale) = (graph.op("Add", &[&query, &query_bias]), (heads as f32 / inputs as f32).sqrt());
+        let (query, scale) = (graph.reshape(&query, &[heads, 1, -1]), graph.floats(&[], &[scale]));
+        let query = graph.op("Mul", &[&query, &scale]);
+        let query = graph.op("MatMul", &[&query, &of_keys]);
+        let (query, tokens) = (graph.reshape(&query, &[heads, -1]), graph.transpose(x, &[0, 2, 1]));
+        let scores = graph.op("MatMul", &[&query, &tokens]);
+        let shares = graph.op("Softmax", &[&scores]);
+        let means = graph.op("MatMul", &[&shares, x]);
+        let means = graph.reshape(&means, &[0, heads, -1, 1]);
+        let x = graph.op("MatMul", &[&of_values, &means]);
+        let x = graph.reshape(&x, &[0, 1, -1]);
+        let x = graph.op("Add", &[&x, &value_bias]);
         let x = self.linear(&Operand::Floats(x), &format!("{head}.attention.out_proj"))?;
         let normed = self.norm(&x, &format!("{head}.layernorm"))?;
         let mixed = self.mlp(&normed, &format!("{head}.mlp"))?;

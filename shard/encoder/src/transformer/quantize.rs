@@ -2,28 +2,29 @@
 //!
 //! Weights have a scale for each output, and activations one for each token (vector-wise quantization: Dettmers et al.
 //! 2022). A few tokens of a vision transformer are a thousand times larger than the others, so one scale for all would
-//! erase those. It would also make an embedding depend on the other pictures of its batch. Where a few channels of a token
-//! are that large, too, each block of channels has its own scale.
+//! erase those. It would also make an embedding depend on the other pictures of its batch. A few channels of a token are that
+//! large, too, so an orthogonal matrix first spreads each over its neighbours, in activations and weights alike (Hadamard
+//! rotation: Ashkboos et al. 2024).
+//!
+//! The runtime's `MatMulNBits`, with a scale for each block of channels, is slower than floats on processors without VNNI.
 
 use std::str::FromStr;
 
 use super::graph::{GraphBuilder, Value};
-use super::onnx::{self, Attribute};
+use super::onnx;
 
-/// Largest quantized weight. Without VNNI, AVX2 adds two products in 16 bits with saturation, and 2 × 255 × 63 fit.
-const MAX_WEIGHT: f32 = 63.0;
-/// Largest quantized activation, before [`ZERO_POINT`] is added.
-const MAX_ACTIVATION: f32 = 127.0;
+/// Largest quantized weight, and largest quantized activation before [`ZERO_POINT`] is added.
+const MAX_INTEGER: f32 = 127.0;
 const ZERO_POINT: u8 = 128;
-/// Sizes of blocks that the runtime has, the preferred first.
-const BLOCKS: [usize; 4] = [128, 64, 32, 16];
+/// Channels that are rotated together. More cost time and gain little.
+const BLOCK: usize = 16;
 
 /// The numbers in which a model from its publisher's files computes. Both give embeddings of the same vector space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precision {
     /// 32-bit floats, as published.
     Float,
-    /// 8-bit integers in the linear layers: a quarter of the memory, and about half of the time on a CPU.
+    /// 8-bit integers in the linear layers: a quarter of the memory, and about 0.6 of the time on a CPU.
     Int8,
 }
 
@@ -50,18 +51,23 @@ pub(super) enum Operand {
     Floats(Value),
     /// Bytes, and the scale of each token.
     Bytes(Value, Value),
-    /// Floats that each product quantizes with a scale for each block of inputs. That takes longer, but a few large inputs
-    /// do less harm.
-    Blocks(Value),
 }
 
 impl Operand {
-    /// Quantizes `x` with a scale for each token.
-    pub(super) fn bytes(graph: &mut GraphBuilder, x: &Value) -> Self {
+    /// Prepares `x`, whose tokens have `inputs` channels.
+    pub(super) fn new(graph: &mut GraphBuilder, x: &Value, inputs: usize, precision: Precision) -> Self {
+        if precision == Precision::Float || !inputs.is_multiple_of(BLOCK) {
+            return Self::Floats(x.clone());
+        }
+        let identity: Vec<f32> = (0..BLOCK * BLOCK).map(|at| f32::from(at / BLOCK == at % BLOCK)).collect();
+        let rotation = graph.floats(&[BLOCK, BLOCK], &rotated(&identity));
+        let (shape, blocks) = (graph.op("Shape", &[x]), graph.reshape(x, &[-1, BLOCK as i64]));
+        let blocks = graph.op("MatMul", &[&blocks, &rotation]);
+        let x = &graph.op("Reshape", &[&blocks, &shape]);
         let (absolute, last_axis) = (graph.op("Abs", &[x]), graph.integers(&[-1]));
         let largest = graph.op("ReduceMax", &[&absolute, &last_axis]);
         // A token of zeros must not divide by zero.
-        let [least, step, one] = [1e-12, 1.0 / MAX_ACTIVATION, 1.0].map(|number| graph.floats(&[], &[number]));
+        let [least, step, one] = [1e-12, 1.0 / MAX_INTEGER, 1.0].map(|number| graph.floats(&[], &[number]));
         let largest = graph.op("Max", &[&largest, &least]);
         let scales = graph.op("Mul", &[&largest, &step]);
         let (scaled, zero) = (graph.op("Div", &[x, &scales]), graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]));
@@ -72,10 +78,7 @@ impl Operand {
     pub(super) fn times(&self, graph: &mut GraphBuilder, weights: &Matrix<'_>) -> Value {
         let shape = [weights.inputs, weights.numbers.len() / weights.inputs];
         match self {
-            Self::Blocks(x) if let Some(block) = BLOCKS.into_iter().find(|block| shape[0].is_multiple_of(*block)) => {
-                blockwise_product(graph, x, weights, block)
-            }
-            Self::Floats(x) | Self::Blocks(x) => {
+            Self::Floats(x) => {
                 let weights = graph.floats(&shape, &transposed(weights.numbers, weights.inputs));
                 graph.op("MatMul", &[x, &weights])
             }
@@ -91,31 +94,37 @@ impl Operand {
     }
 }
 
-fn blockwise_product(graph: &mut GraphBuilder, x: &Value, weights: &Matrix<'_>, block: usize) -> Value {
-    let (bytes, scales) = scaled_rows(weights.numbers, block, MAX_ACTIVATION, ZERO_POINT);
-    let (outputs, blocks) = (weights.numbers.len() / weights.inputs, weights.inputs / block);
-    let bytes = graph.constant(onnx::UINT8, &[outputs, blocks, block], bytes);
-    let scales = graph.floats(&[outputs, blocks], &scales);
-    // The accuracy level 4 quantizes the activations, too.
-    let with = [("K", weights.inputs), ("N", outputs), ("bits", 8), ("block_size", block), ("accuracy_level", 4)];
-    graph.op_with("MatMulNBits", &[x, &bytes, &scales], with.map(|(name, value)| Attribute::int(name, value as i64)))
+/// Multiplies each block of numbers with the orthogonal Hadamard matrix (fast Walsh-Hadamard transform).
+fn rotated(numbers: &[f32]) -> Vec<f32> {
+    let butterflies = |x: [f32; BLOCK]| {
+        let mut y = [0.0; BLOCK];
+        for i in 0..BLOCK / 2 {
+            (y[2 * i], y[2 * i + 1]) = (x[i] + x[i + BLOCK / 2], x[i] - x[i + BLOCK / 2]);
+        }
+        y
+    };
+    let mut result: Vec<f32> = numbers.iter().map(|n| n / (BLOCK as f32).sqrt()).collect();
+    for block in result.as_chunks_mut().0 {
+        *block = (0..BLOCK.ilog2()).fold(*block, |x, _| butterflies(x));
+    }
+    result
 }
 
-/// The weights as signed bytes, and the scale of each row.
+/// The rotated weights as signed bytes, and the scale of each row.
+///
+/// Without VNNI, a processor adds the products of two neighbours in 16 bits, with saturation. So the limit also holds for
+/// the sum of each pair: rounding makes it 128 at most, and 128 × 255 fits.
 fn quantized(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
-    scaled_rows(weights.numbers, weights.inputs, MAX_WEIGHT, 0)
-}
-
-/// Scales each row of `length` numbers to integers of at most `limit`, and adds `zero`. Returns them and the scales.
-fn scaled_rows(numbers: &[f32], length: usize, limit: f32, zero: u8) -> (Vec<u8>, Vec<f32>) {
     // Adding this rounds a small float to an integer, which is then in its lowest bits. Unlike `round`, it is vectorised.
     const ROUND: f32 = 12_582_912.0;
-    let (mut bytes, mut scales) = (Vec::with_capacity(numbers.len()), Vec::new());
-    for row in numbers.chunks_exact(length) {
+    let (mut bytes, mut scales) = (Vec::with_capacity(weights.numbers.len()), Vec::new());
+    for row in weights.numbers.chunks_exact(weights.inputs).map(rotated) {
         // Positive floats are ordered like their bits.
-        let largest = f32::from_bits(row.iter().map(|n| n.abs().to_bits()).max().unwrap_or(0)).max(1e-30);
-        bytes.extend(row.iter().map(|n| ((n * (limit / largest) + ROUND).to_bits() as u8).wrapping_add(zero)));
-        scales.push(largest / limit);
+        let bits = |n: f32| n.abs().to_bits();
+        let of_pairs = row.as_chunks().0.iter().map(|&[a, b]| bits(a).max(bits(b)).max(bits(a + b)));
+        let largest = f32::from_bits(of_pairs.fold(0, u32::max)).max(1e-30);
+        bytes.extend(row.iter().map(|n| (n * (MAX_INTEGER / largest) + ROUND).to_bits() as u8));
+        scales.push(largest / MAX_INTEGER);
     }
     (bytes, scales)
 }
@@ -138,14 +147,53 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::model::OnnxGraph;
+    use crate::session::{self, Execution};
+    use crate::{Device, runtime};
+
+    /// The product of one token, as the runtime computes it on this processor.
+    fn product(token: Vec<f32>, weights: &Matrix<'_>) -> Vec<f32> {
+        let mut graph = GraphBuilder::default();
+        let x = graph.input("x", &[None, None, Some(token.len())]);
+        let product = Operand::new(&mut graph, &x, token.len(), Precision::Int8).times(&mut graph, weights);
+        let graph = OnnxGraph::Bytes(graph.finish(&product).model.leak());
+        let runtime = runtime::load(crate::tests::config().runtime_library.as_deref()).unwrap();
+        let how = Execution { device: Device::Cpu, threads: 1, precision: None };
+        let mut session = session::build(&runtime, "product", &graph, how).unwrap();
+        let token = ort::value::Tensor::from_array(([1, 1, token.len()], token)).unwrap();
+        session::floats(&session.run(ort::inputs![token]).unwrap()[0]).unwrap().1.into_owned()
+    }
+
+    #[test]
+    fn the_largest_activations_saturate_no_pattern_of_weights() {
+        // Rotating twice changes nothing, so the processor gets these very numbers.
+        for first in (0..81).step_by(27) {
+            let weight = |at: usize| ((first + at / 32) / 3usize.pow(at as u32 % 4) % 3) as f32 - 1.0;
+            let weights: Vec<f32> = (0..27 * 32).map(weight).collect();
+            let products = product(rotated(&[1.0; 32]), &Matrix { numbers: &rotated(&weights), inputs: 32 });
+            for (row, product) in weights.chunks(32).zip(products) {
+                assert!((product - row.iter().sum::<f32>()).abs() < 0.3, "{product} for {row:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn one_large_channel_does_not_erase_the_others() {
+        // Without the rotation, 1 is less than half a step, and the product is 0.
+        let ones: Vec<f32> = (0..32).map(|at| f32::from(at >= BLOCK)).collect();
+        let product = product([&[300.0], &ones[1..]].concat(), &Matrix { numbers: &ones, inputs: 32 })[0];
+        assert!((product - 16.0).abs() < 1.5, "{product}");
+    }
 
     proptest! {
         #[test]
-        fn weights_are_rounded_and_cannot_saturate_avx2(row in prop::collection::vec(-1e3f32..1e3, 1..70), zero: bool) {
+        fn weights_are_rounded_and_cannot_saturate_avx2(row in prop::collection::vec(-1e3f32..1e3, 48), zero: bool) {
             let row = if zero { vec![0.0; row.len()] } else { row };
             let (bytes, scales) = quantized(&Matrix { numbers: &row, inputs: row.len() });
-            for (byte, number) in bytes.into_iter().zip(&row) {
-                prop_assert!(2 * 255 * i32::from(byte as i8).abs() <= i32::from(i16::MAX));
+            for pair in bytes.chunks(2) {
+                prop_assert!(i16::try_from(pair.iter().map(|byte| 255 * i32::from(*byte as i8)).sum::<i32>()).is_ok());
+            }
+            for (byte, number) in bytes.into_iter().zip(rotated(&row)) {
                 prop_assert!((f32::from(byte as i8) * scales[0] - number).abs() <= 0.501 * scales[0]);
             }
         }
