@@ -6,10 +6,11 @@ use omma_client::{ClientError, Omma, SearchOptions, query};
 
 use crate::exit::is_unavailable;
 
-/// Least relevance of a picture that was recompressed, brightened, or cropped a little.
-const MIN_RELEVANCE: f32 = 0.967;
-/// The same as a score of the built-in model, for models that are not calibrated.
+/// Least score of a picture that was recompressed, brightened, or cropped a little. Relevance alone cannot tell: for a model
+/// whose scores spread widely, it is near 1 for other pictures of the same things, too.
 const MIN_SCORE: f32 = 0.85;
+/// The relevance of that score with the built-in model. It raises the limit for models whose scores are all high.
+const MIN_RELEVANCE: f32 = 0.967;
 /// Hits among which the old version is looked for.
 const HITS: u32 = 100;
 
@@ -29,7 +30,7 @@ pub(super) async fn is_near_duplicate(
 }
 
 fn is_version(hit: &Hit) -> bool {
-    hit.relevance.map_or(hit.score >= MIN_SCORE, |relevance| relevance >= MIN_RELEVANCE)
+    hit.score >= MIN_SCORE && hit.relevance.is_none_or(|relevance| relevance >= MIN_RELEVANCE)
 }
 
 #[cfg(test)]
@@ -37,9 +38,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_score_only_counts_without_a_relevance() {
+    fn a_version_needs_a_high_score_and_any_relevance_must_agree() {
         let is_version = |score, relevance| is_version(&Hit { score, relevance, ..Hit::default() });
-        assert!(!is_version(0.87, Some(0.94)) && is_version(0.8, Some(0.98)));
+        assert!(is_version(0.92, Some(0.97)) && !is_version(0.87, Some(0.94)) && !is_version(0.8, Some(0.98)));
         assert!(is_version(0.87, None) && !is_version(0.8, None));
     }
 }

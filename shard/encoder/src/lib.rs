@@ -191,10 +191,8 @@ impl Encoder {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let (cpu_workers, threads) = share_cores(cores, config.workers, matches!(model.graph, OnnxGraph::Built(..)));
         let mut how = Execution { device: config.device, threads, precision: config.precision };
-        let mut first = open_first(&runtime, &model, &mut how)?;
+        let (first, dimension, texts) = open_towers(&runtime, &model, &mut how)?;
         config.device = how.device;
-        let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
-        let texts = TextEncoder::open(&runtime, &model, how, &first, dimension);
         let info = EncoderInfo {
             space_id: model.space_id(&first.readout.canonical(), dimension),
             dimension,
@@ -280,17 +278,23 @@ fn share_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, us
     (workers, if is_transformer { (cores / workers).max(1) } else { 1 })
 }
 
-/// Opens the first session. [`Device::Auto`] becomes the device in use.
-fn open_first(runtime: &Runtime, model: &Model, how: &mut Execution) -> Result<PictureSession, ApiError> {
-    if how.device == Device::Auto {
-        how.device = Device::Cuda(0);
-        match PictureSession::open(runtime, model, *how) {
-            Ok(session) => return Ok(session),
-            Err(problem) => tracing::debug!(%problem, "no GPU: the model runs on the CPU"),
-        }
-        how.device = Device::Cpu;
-    }
-    PictureSession::open(runtime, model, *how)
+/// Opens and tests the first session for pictures, and the text tower meanwhile: each may take seconds. Also returns the
+/// dimension. [`Device::Auto`] becomes the device in use.
+fn open_towers(
+    runtime: &Runtime,
+    model: &Model,
+    how: &mut Execution,
+) -> Result<(PictureSession, u32, TextEncoder), ApiError> {
+    let asked = *how;
+    let open_texts = move |shares_graph| text_encoder::open_tower(runtime, model, asked, shares_graph);
+    std::thread::scope(|scope| {
+        let texts = std::thread::Builder::new().spawn_scoped(scope, move || open_texts(false)).map_err(no_thread)?;
+        let mut first = how.on_usable_device(|how| PictureSession::open(runtime, model, how))?;
+        let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
+        let tower = texts.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let tower = tower.or_else(|| open_texts(!first.text_inputs.is_empty()));
+        Ok((first, dimension, TextEncoder::new(model, tower, dimension)))
+    })
 }
 
 /// Opens all sessions but the first, in parallel: each takes at least a tenth of a second.

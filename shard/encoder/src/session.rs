@@ -105,12 +105,27 @@ impl Infer for PictureSession {
 /// Where and how a session runs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Execution {
-    /// Not [`Device::Auto`].
+    /// [`Device::Auto`] needs [`Execution::on_usable_device`].
     pub device: Device,
     /// Threads that share the work of one run.
     pub threads: usize,
     /// For a graph that Omma builds. `None`: 8 bits on a CPU, floats on a GPU.
     pub precision: Option<Precision>,
+}
+
+impl Execution {
+    /// Calls `open`. [`Device::Auto`] becomes a GPU if `open` succeeds with that, else the CPU.
+    pub(super) fn on_usable_device<T>(&mut self, open: impl Fn(Self) -> Result<T, ApiError>) -> Result<T, ApiError> {
+        if self.device == Device::Auto {
+            self.device = Device::Cuda(0);
+            match open(*self) {
+                Ok(opened) => return Ok(opened),
+                Err(problem) => tracing::debug!(%problem, "no GPU: the model runs on the CPU"),
+            }
+            self.device = Device::Cpu;
+        }
+        open(*self)
+    }
 }
 
 /// Opens a session of `graph`. `model` is its name, for messages.

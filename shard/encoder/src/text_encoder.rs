@@ -3,11 +3,11 @@
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 
-use super::error::no_encoder;
+use super::error::{Problem, no_encoder};
 use super::layout::TextFiles;
 use super::model::{Model, OnnxGraph};
 use super::runtime::Runtime;
-use super::session::{Execution, PictureSession};
+use super::session::Execution;
 use super::text_tower::TextTower;
 use super::transformer::Tower;
 use super::words::{MAX_TEXT_BYTES, TextEmbedding, Words};
@@ -21,18 +21,11 @@ pub(super) enum TextEncoder {
 }
 
 impl TextEncoder {
-    /// Opens the text encoder of `model`. `pictures` is its image tower, with embeddings of `dimension` numbers. Blocks
-    /// while it loads and tests the text tower.
-    pub(super) fn open(
-        runtime: &Runtime,
-        model: &Model,
-        how: Execution,
-        pictures: &PictureSession,
-        dimension: u32,
-    ) -> Self {
+    /// The text encoder of `model`, whose pictures have embeddings of `dimension` numbers. `tower` is from [`open_tower`].
+    pub(super) fn new(model: &Model, tower: Option<Result<TextTower, Problem>>, dimension: u32) -> Self {
         let name = &model.name;
-        if let Some((graph, files)) = tower(model, pictures) {
-            return match TextTower::open(runtime, &graph, &files, how, pictures.shape, dimension as usize) {
+        if let Some(tower) = tower {
+            return match tower.and_then(|tower| tower.with_dimension(dimension as usize)) {
                 Ok(tower) => Self::Tower(Box::new(tower)),
                 Err(problem) => {
                     let problem = problem.to_string();
@@ -68,15 +61,27 @@ impl TextEncoder {
     }
 }
 
+/// Loads and tests the text tower of `model`; `None` if it has none. `shares_graph`: whether the graph for pictures is
+/// known to take texts, too. Blocks.
+pub(super) fn open_tower(
+    runtime: &Runtime,
+    model: &Model,
+    how: Execution,
+    shares_graph: bool,
+) -> Option<Result<TextTower, Problem>> {
+    let ((graph, files), (width, height)) = (tower(model, shares_graph)?, model.preprocessing.output()?);
+    Some(TextTower::open(runtime, &graph, &files, how, [3, height as usize, width as usize]))
+}
+
 /// The text tower and its files. It is beside the image tower, or in the same file.
-fn tower(model: &Model, pictures: &PictureSession) -> Option<(OnnxGraph, TextFiles)> {
+fn tower(model: &Model, shares_graph: bool) -> Option<(OnnxGraph, TextFiles)> {
     let directory = model.directory.as_deref()?;
     let files = match &model.graph {
         OnnxGraph::Built(transformer, _) if transformer.has_texts() => {
             let files = TextFiles::beside(directory, directory.join("model.safetensors"));
             return Some((OnnxGraph::Built(transformer.clone(), Tower::Texts), files));
         }
-        OnnxGraph::File(graph) if !pictures.text_inputs.is_empty() => {
+        OnnxGraph::File(graph) if shares_graph => {
             TextFiles::find(directory).unwrap_or_else(|| TextFiles::beside(directory, graph.clone()))
         }
         _ => TextFiles::find(directory)?,

@@ -54,9 +54,8 @@ impl TextTower {
         runtime: &Runtime,
         graph: &OnnxGraph,
         files: &TextFiles,
-        how: Execution,
+        mut how: Execution,
         picture: [usize; 3],
-        dimension: usize,
     ) -> Result<Self, Problem> {
         let tokenizer = files.tokenizer.as_ref().ok_or_else(|| {
             format!("{} has no tokenizer.json beside it, which turns texts into tokens", files.graph.display())
@@ -72,13 +71,13 @@ impl TextTower {
         // A large vocabulary takes as long to parse as the graph to load.
         let (session, parsed) = std::thread::scope(|scope| {
             let parsing = std::thread::Builder::new().spawn_scoped(scope, || tokens::parse(&tokenizer))?;
-            let session = super::session::build(runtime, "text tower", graph, how);
+            let session = how.on_usable_device(|how| super::session::build(runtime, "text tower", graph, how));
             Ok::<_, Problem>((session, parsing.join().unwrap_or_else(|_| Err("its parser panicked".into()))))
         })?;
         let mut session = TextSession::new(session?, settings.pooling, picture, table)?;
         let name = name(digest, &tokenizer, &settings.canonical(session.length));
         let tokenizer = TextTokenizer::new(parsed.map_err(tokens::unusable)?, settings, session.length)?;
-        test_tower(&mut session, &tokenizer, dimension)?;
+        let dimension = test_tower(&mut session, &tokenizer)?;
         let entry_bytes = size_of::<f32>() * dimension + MAX_TEXT_BYTES;
         Ok(Self {
             name,
@@ -88,6 +87,18 @@ impl TextTower {
             waiting: Semaphore::new(MAX_WAITING),
             embeddings: Cache::new(CACHE_BYTES / entry_bytes),
         })
+    }
+
+    /// Checks that its embeddings have the dimension of the pictures'.
+    pub(super) fn with_dimension(self, dimension: usize) -> Result<Self, Problem> {
+        if self.dimension != dimension {
+            return Err(format!(
+                "its embeddings have {} numbers, and those of pictures {dimension}: the two towers are of different models",
+                self.dimension
+            )
+            .into());
+        }
+        Ok(self)
     }
 
     /// The embedding of `text`, of unit length.
@@ -128,22 +139,15 @@ fn name(graph: blake3::Hash, tokenizer: &[u8], settings: &str) -> String {
     format!("omma-text-{}", &hasher.finalize().to_hex()[..16])
 }
 
-/// Tests whether the tower accepts the shortest and the longest texts, whether its embeddings have the dimension of the
-/// pictures', and, if texts are not padded to a fixed length, whether padding has no effect.
-fn test_tower(session: &mut TextSession, tokenizer: &TextTokenizer, dimension: usize) -> Result<(), Problem> {
+/// Tests whether the tower accepts the shortest and the longest texts and, if texts are not padded to a fixed length,
+/// whether padding has no effect. Returns the dimension of its embeddings.
+fn test_tower(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<usize, Problem> {
     let TextSettings { longest, fixed, .. } = tokenizer.settings;
     let mut short = tokenizer.tokens("a photo")?;
     let vector = session.run(&short)?;
-    if vector.len() != dimension {
-        return Err(format!(
-            "its embeddings have {} numbers, and those of pictures {dimension}: the two towers are of different models",
-            vector.len()
-        )
-        .into());
-    }
     session.run(&tokenizer.tokens(&"a photo of ".repeat(longest))?)?;
     if fixed || session.takes_mask() {
-        return Ok(());
+        return Ok(vector.len());
     }
     tokenizer.pad(&mut short);
     if cosine(&vector, &session.run(&short)?) < MIN_PADDING_COSINE {
@@ -151,7 +155,7 @@ fn test_tower(session: &mut TextSession, tokenizer: &TextTokenizer, dimension: u
                     config.json is missing, or the graph was exported without its causal mask"
             .into());
     }
-    Ok(())
+    Ok(vector.len())
 }
 
 fn cosine(a: &[f32], b: &[f32]) -> f32 {

@@ -135,8 +135,9 @@ fn transposed<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
     const BAND: usize = 32;
     let (rows, mut result) = (matrix.len() / columns, vec![T::default(); matrix.len()]);
     for (band, first) in matrix.chunks(BAND * columns).zip((0..).step_by(BAND)) {
+        let end = first + band.len() / columns;
         for (column, into) in result.chunks_exact_mut(rows).enumerate() {
-            into[first..].iter_mut().zip(band.chunks_exact(columns)).for_each(|(into, row)| *into = row[column]);
+            into[first..end].iter_mut().enumerate().for_each(|(row, into)| *into = band[row * columns + column]);
         }
     }
     result
