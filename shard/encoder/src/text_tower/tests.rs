@@ -80,12 +80,9 @@ fn tokens_are_those_of_the_reference() {
         let files = TextFiles::find(folder.path());
         let files = files.unwrap_or_else(|| TextFiles::beside(folder.path(), folder.path().join("onnx/model.onnx")));
         let json = std::fs::read(files.tokenizer.unwrap()).unwrap();
-        let tokenizer = TextTokenizer::new(
-            Tokenizer::from_bytes(&json).unwrap(),
-            TextSettings::read(&files.folders).unwrap(),
-            None,
-        )
-        .unwrap();
+        let tokenizer =
+            TextTokenizer::new(super::tokens::parse(&json).unwrap(), TextSettings::read(&files.folders).unwrap(), None)
+                .unwrap();
         for expected in row["texts"].as_array().unwrap() {
             let tokens =
                 tokenizer.tokens(&tokenizer.settings.cleaning.apply(expected["text"].as_str().unwrap())).unwrap();

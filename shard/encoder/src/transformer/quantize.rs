@@ -182,7 +182,7 @@ mod tests {
     fn one_large_channel_does_not_erase_the_others() {
         // Without the rotation, 1 is less than half a step, and the product is 0.
         let ones: Vec<f32> = (0..32).map(|at| f32::from(at >= BLOCK)).collect();
-        let product = product([&[300.0], &ones[1..]].concat(), &Matrix { numbers: &ones, inputs: 32 })[0];
+        let product = product([&[300.0][..], &ones[1..]].concat(), &Matrix { numbers: &ones, inputs: 32 })[0];
         assert!((product - 16.0).abs() < 1.5, "{product}");
     }
 
