@@ -65,6 +65,11 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         let text = format!("{} already has a finished backup: choose another destination", place.location);
         return Err(CliError::Failed(text));
     }
+    // A manifest here would block all later backups of the series.
+    if args.keep.is_none() && series::newest_finished(&place).await.is_ok_and(|newest| newest.is_some()) {
+        let text = format!("{} has a series of backups: add --keep, or choose another destination", place.location);
+        return Err(CliError::Failed(text));
+    }
     let omma = context.connect().await?;
     let begun = match &args.collection {
         Some(name) => Some(take::begin(&omma, name).await?),

@@ -62,7 +62,7 @@ async fn no_backup(store: &Store) -> CliError {
         Ok(Some(newest)) => {
             format!("{} has a series of backups: choose one, such as the newest with --from {newest}", store.location)
         }
-        _ => format!("there is no {}: the backup was not finished; run it again", store.location.of(MANIFEST)),
+        _ => format!("there is no {}: the place is wrong, or the backup was not finished", store.location.of(MANIFEST)),
     })
 }
 

@@ -9,6 +9,7 @@ use super::attributes::Attributes;
 use super::feed::{Feed, HashedFile};
 use super::former_ids::most_alike;
 use super::near_duplicate::is_near_duplicate;
+use super::picture_file::PictureFile;
 
 /// Two ids that a renamed file may have had. While it is not stored, `--prune` keeps their images.
 #[derive(Debug, thiserror::Error)]
@@ -70,11 +71,28 @@ impl Feed<'_> {
     async fn has_moved(&self, hashed: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
         let (id, former) = (&hashed.file.id, self.settings.former);
         let Some(before) = stored.get(id).map(|image| &image.content_digest) else { return Ok(false) };
-        match &hashed.bytes {
-            Some(bytes) if !former.has_moved(id) && former.has_copy(id, before) => {
-                Ok(!is_near_duplicate(self.omma, self.collection, id, bytes.clone()).await?)
-            }
-            _ => Ok(former.has_moved(id)),
+        let suspects = former.suspects(id);
+        if former.has_moved(id) && suspects.is_none() {
+            return Ok(true);
         }
+        if !former.has_copy(id, before) && !self.any_may_have(suspects.unwrap_or_default(), before).await {
+            return Ok(false);
+        }
+        // The other file may be a copy that was made before this one was edited.
+        match &hashed.bytes {
+            Some(bytes) => Ok(!is_near_duplicate(self.omma, self.collection, id, bytes.clone()).await?),
+            None => Ok(former.has_moved(id)),
+        }
+    }
+
+    /// Whether one of `files` has the picture with this digest, or cannot be read. Size and time do not tell.
+    async fn any_may_have(&self, files: &[PictureFile], digest: &[u8]) -> bool {
+        for file in files {
+            match self.settings.origin.read(file, self.limits, None).await {
+                Ok(Some((picture, _))) if picture.digest.as_slice() != digest => {}
+                _ => return true,
+            }
+        }
+        false
     }
 }

@@ -11,6 +11,9 @@ use super::index_record::IndexRecord;
 use super::indexed_file::IndexedFile;
 use super::picture_file::{PictureFile, Stamp};
 
+/// Most files that are read to find out whether one picture has moved.
+const MAX_SUSPECTS: usize = 8;
+
 /// Ids whose files are gone or have another picture now.
 #[derive(Debug, Default)]
 pub(crate) struct FormerIds {
@@ -18,6 +21,8 @@ pub(crate) struct FormerIds {
     ids: HashMap<blake3::Hash, Vec<String>>,
     /// Ids whose picture is now in another file: what has their file name now is another picture, not a new version.
     moved: HashSet<String>,
+    /// For those of `moved` that are only known by size and time: some files that have these now.
+    suspects: HashMap<String, Vec<PictureFile>>,
     changes: Mutex<Changes>,
 }
 
@@ -33,15 +38,17 @@ impl FormerIds {
     /// `files`: all pictures and films of the folder. `record`: what earlier runs have indexed.
     pub(crate) fn of(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
         let is_there_since = |file: &&PictureFile| record.stamp(&file.id) != Some(file.stamp);
-        let mut by_stamp = HashMap::<_, Vec<&str>>::new();
+        let mut by_stamp = HashMap::<_, Vec<&PictureFile>>::new();
         for file in files.iter().filter(is_there_since).filter(|file| file.stamp.modified != 0) {
-            by_stamp.entry((file.stamp.bytes, file.stamp.modified)).or_default().push(&file.id);
+            by_stamp.entry((file.stamp.bytes, file.stamp.modified)).or_default().push(file);
         }
         // Programs that edit a picture may leave the old version beside it, as a.jpg_original or a.jpg~.
-        let is_elsewhere = |id: &str| {
+        let elsewhere = |id: &str| {
             let same = record.stamp(id).and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
-            same.into_iter().flatten().any(|other| !other.starts_with(id))
+            let others = same.into_iter().flatten().filter(|other| !other.id.starts_with(id));
+            others.take(MAX_SUSPECTS).copied().collect::<Vec<_>>()
         };
+        let is_elsewhere = |id: &str| !elsewhere(id).is_empty();
         let changed = files.iter().filter(|file| record.digest(file).is_none() && !record.has_film(file));
         let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
         let mut former = Self::default();
@@ -51,6 +58,9 @@ impl FormerIds {
             let has_moved = indexed.is_leftover || (is_replaced && is_elsewhere(file));
             if has_moved {
                 former.moved.extend([id.clone(), file.to_owned()]);
+                if !indexed.is_leftover && id == file {
+                    former.suspects.insert(id.clone(), elsewhere(id).into_iter().cloned().collect());
+                }
             } else if now.is_some_and(|now| now.modified == 0 || now.bytes == indexed.stamp.bytes) {
                 // Only another size would show another picture. Web servers tell it later.
                 former.changes.get_mut().unsure.insert(id.clone(), indexed.digest);
@@ -66,6 +76,11 @@ impl FormerIds {
     /// Whether the picture that had this id is now in another file. A file that was moved keeps its size and time.
     pub(super) fn has_moved(&self, id: &str) -> bool {
         self.moved.contains(id)
+    }
+
+    /// The files to which a picture that [`FormerIds::has_moved`] may have gone; `None` if it certainly has moved.
+    pub(super) fn suspects(&self, id: &str) -> Option<&[PictureFile]> {
+        self.suspects.get(id).map(Vec::as_slice)
     }
 
     /// The ids whose pictures have moved, and are among those that a run has `stored`.

@@ -180,6 +180,23 @@ async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_edited_file_keeps_its_attributes_whatever_gets_its_old_size_and_time() {
+    for (other, edited) in [("aaaaaaaa", "aaaaaaaaa"), ("mmmmmmmm", "zzzzzzzzz")] {
+        let place = Place::new().await;
+        let album = place.disk.path().join("album");
+        place.write("a.jpg", "aaaaaaaa");
+        std::fs::write(place.disk.path().join("table.csv"), "id,price\na.jpg,7\n").unwrap();
+        place.run(&["index", "album", "--attributes", "table.csv"]).await;
+        let time = album.join("a.jpg").metadata().unwrap().modified().unwrap();
+        place.write("other.jpg", other);
+        std::fs::File::options().append(true).open(album.join("other.jpg")).unwrap().set_modified(time).unwrap();
+        place.write("a.jpg", edited);
+        place.run(&["index", "album"]).await;
+        assert_eq!(place.attribute("a.jpg", "price").await, 7, "{other}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_way_of_moving_a_file_loses_its_attributes() {
     for way in ["link", "broken link", "copy", "subfolder"] {
         let place = Place::new().await;

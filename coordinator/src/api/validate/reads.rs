@@ -24,7 +24,7 @@ pub(crate) fn k(field: &str, k: u32, limits: &Limits) -> Result<usize, ApiError>
     match k as usize {
         0 => Ok(most.min(DEFAULT_K as usize)),
         k if k > most => {
-            let problem = format!("is {k}; 1 to {most} are allowed, and 0 for {DEFAULT_K}");
+            let problem = format!("is {k}; at most {most} hits are allowed");
             Err(ApiError::field(field, problem).with_limit("max-k", most))
         }
         k => Ok(k),
