@@ -43,7 +43,8 @@ async fn pictures_are_fetched_and_errors_have_kinds() {
     for path in ["/a.png?size=1", "/a.png?size=1#part", "/moved"] {
         assert_eq!(get(path, None).await, Ok(Some((PNG.into(), stamp))), "{path}");
     }
-    assert_eq!(get("/moved", Some(stamp)).await, Ok(None));
+    assert_eq!(get("/a.png?size=1#part", Some(stamp)).await, Ok(None));
+    assert_eq!(get("/moved", Some(stamp)).await, Ok(Some((PNG.into(), stamp))), "it may have led elsewhere before");
     for path in ["/busy", "/accent", "/cookie"] {
         assert!(matches!(get(path, None).await, Ok(Some(_))), "{path}");
     }

@@ -151,7 +151,8 @@ async fn a_new_picture_gets_nothing_from_the_one_that_had_its_name() {
     // original.
     place.rename("album/IMG_1.jpg", "album/old/IMG_1.jpg");
     place.rename("album/IMG_3.jpg", "album/IMG_3.jpg_original");
-    for name in ["IMG_1.jpg", "IMG_2.jpg", "IMG_3.jpg"] {
+    place.write("IMG_1.jpg", "another scene");
+    for name in ["IMG_2.jpg", "IMG_3.jpg"] {
         place.write(name, format!("{name} new"));
     }
     place.run(&["index", "album"]).await;
