@@ -7,7 +7,7 @@ use omma_common::models::{self, RECOMMENDED, Recommended};
 use serde_json::json;
 
 use super::Context;
-use crate::exit::CliError;
+use crate::exit::{CliError, blocking};
 use crate::hub::{self, Record, Repository};
 use crate::table::Table;
 use crate::text::thousands;
@@ -51,14 +51,16 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
 /// Fetches the value of `--model` if it is a recommended model that is not there yet. Other repositories need
 /// `omma model get`, because a mistyped folder looks like one.
 pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
-    if let Some(name) = model.to_str().filter(|name| models::recommended(name).is_some() && !model.exists()) {
+    // Checking the files of a model that is there would take seconds at each start.
+    let is_missing = |name: &&str| !model.exists() && !models::folder(name).is_some_and(|folder| folder.exists());
+    if let Some(name) = model.to_str().filter(|name| models::recommended(name).is_some()).filter(is_missing) {
         let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
         fetch(&GetArgs { name: name.to_owned(), to: None, revision: None, hub }).await?;
     }
     Ok(())
 }
 
-/// Fetches the model unless it is there. Returns its folder.
+/// Fetches the model, or checks its files if it is there. Returns its folder.
 async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     let name = args.name.as_str();
     let repository = models::repository(name).ok_or_else(|| {
@@ -67,16 +69,27 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     })?;
     let no_cache = || CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into());
     let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
-    let record = if folder.exists() {
-        existing(Record::read(&folder), repository, args.revision.as_deref()).map_err(|content| {
-            CliError::Usage(format!("{} exists, and has {content}; name a new folder with --to", folder.display()))
-        })?
-    } else {
+    let hub = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
+    if !folder.exists() {
         let revision = args.revision.as_deref().or(models::recommended(name).map(|model| model.commit));
-        let repository = Repository::new(&args.hub, repository, hub::cache_folder().as_deref())?;
-        repository.fetch(revision.unwrap_or("main"), &folder).await?
+        let record = hub()?.fetch(revision.unwrap_or("main"), &folder).await?;
+        return Ok((folder, record));
+    }
+    let commit = match &args.revision {
+        Some(revision) => Some(hub()?.commit(revision).await?),
+        None => None,
     };
-    Ok((folder, record))
+    let record = existing(Record::read(&folder), repository, commit.as_deref()).map_err(|content| {
+        CliError::Usage(format!("{} exists, and has {content}; name a new folder with --to", folder.display()))
+    })?;
+    let check = move || match record.damaged_file(&folder) {
+        Some(file) => Err(CliError::Failed(format!(
+            "{file} in {} is missing or damaged: delete that folder, and fetch the model again",
+            folder.display()
+        ))),
+        None => Ok((folder, record)),
+    };
+    blocking("checking the model's files", check).await?
 }
 
 /// The record of a folder if it has the wanted model, else what it has. A folder is never replaced: a cluster may

@@ -46,6 +46,8 @@ pub(super) async fn search_sentences(
     for &(text, title) in sentences {
         let answer = omma.search(collection, query::text(text, K), &SearchOptions::default()).await?;
         let timings = answer.timings.as_ref().map(where_time_went).unwrap_or_default();
+        let fits = answer.hits.first().and_then(|best| best.relevance).is_none_or(|relevance| relevance >= 0.5);
+        let title = &format!("{title}{}", if fits { "" } else { ". Nothing fits well; these are the nearest" });
         output.say(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&answer)))?;
         searched.json.push(json!({ "text": text, "response": json::search_response(&answer) }));
         searched.rows.push(Row {

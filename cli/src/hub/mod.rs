@@ -67,7 +67,7 @@ impl<'a> Repository<'a> {
     }
 
     /// The commit of `revision`; if the hub does not tell it, the one that the cache knows.
-    async fn commit(&self, revision: &str) -> Result<String, CliError> {
+    pub(crate) async fn commit(&self, revision: &str) -> Result<String, CliError> {
         if listing::is_digest(revision) {
             return Ok(revision.to_owned());
         }

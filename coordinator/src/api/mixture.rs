@@ -21,9 +21,11 @@ pub(super) struct Term {
 pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Option<(Vec<f32>, Option<ScoreScale>)> {
     let scale_of = |term: &Term| if term.is_text { model.texts } else { model.pictures };
     let scales: Option<Vec<ScoreScale>> = terms.iter().map(scale_of).collect();
+    let share = if scales.is_some() { share_of_avoided(terms) } else { 1.0 };
+    let weight = |term: &Term| if term.weight < 0.0 { term.weight * share } else { term.weight };
     let mut sum = vec![0.0; dimension];
     for (i, term) in terms.iter().enumerate() {
-        let factor = term.weight / scales.as_ref().map_or(1.0, |scales| span(scales[i]));
+        let factor = weight(term) / scales.as_ref().map_or(1.0, |scales| span(scales[i]));
         sum.iter_mut().zip(&term.embedding).for_each(|(sum, value)| *sum += factor * value);
     }
     let length = dot(&sum, &sum).sqrt();
@@ -31,13 +33,20 @@ pub(super) fn sum(terms: &[Term], model: Calibration, dimension: usize) -> Optio
     let scale = scales.map(|scales| {
         let (mut alike, mut weights) = (0.0, 0.0);
         for (term, scale) in terms.iter().zip(scales) {
-            alike += term.weight * (scale.unrelated / span(scale) + expected_level(term, terms, model));
-            weights += term.weight.abs();
+            alike += weight(term) * (scale.unrelated / span(scale) + expected_level(term, terms, model));
+            weights += weight(term).abs();
         }
         ScoreScale { unrelated: (alike - weights) / length, alike: alike / length }
     });
     // Tiny weights may round to no length.
     Some((sum, scale.filter(|scale| span(*scale).is_normal())))
+}
+
+/// The factor with which all avoided parts together weigh as much as the heaviest of them (their centroid: Rocchio 1971).
+/// If they added up, being unlike them would soon count more than being like what is wanted.
+fn share_of_avoided(terms: &[Term]) -> f32 {
+    let avoided = terms.iter().map(|term| -term.weight).filter(|weight| *weight > 0.0);
+    avoided.clone().fold(0.0, f32::max) / avoided.sum::<f32>().max(f32::MIN_POSITIVE)
 }
 
 /// How much an image that just matches the whole query resembles `term`: from 0 for unrelated to 1 for alike.
@@ -51,8 +60,8 @@ fn expected_level(term: &Term, all: &[Term], model: Calibration) -> f32 {
     let level = |wanted: &Term| {
         let scale = match (term.is_text, wanted.is_text) {
             (false, false) => model.pictures?,
-            // Scores between two texts are not calibrated.
-            (true, true) => return None,
+            // Scores between two texts are not calibrated. People only name what they would get otherwise.
+            (true, true) => return Some(1.0),
             _ => model.texts?,
         };
         Some((dot(&term.embedding, &wanted.embedding) - scale.unrelated) / span(scale))
@@ -126,6 +135,20 @@ mod tests {
         let terms = [picture([1.0, 0.0], 1.0), picture([0.8, 0.6], -0.5)];
         // The image is just alike to the first, and halfway between unrelated and alike to the second.
         assert_near(margin(&terms, [0.7, (0.55 - 0.7 * 0.8) / 0.6]), 0.0);
+    }
+
+    #[test]
+    fn more_avoided_parts_do_not_outweigh_what_is_wanted() {
+        let query = |avoided| [vec![text([0.0, 1.0], 1.0)], vec![picture([1.0, 0.0], -0.5); avoided]].concat();
+        for avoided in 1..16 {
+            assert_near(margin(&query(avoided), [0.2, 0.0]), margin(&query(1), [0.2, 0.0]));
+            assert!(margin(&query(avoided), [0.2, 0.0]) < 0.0, "it is unlike both");
+        }
+    }
+
+    #[test]
+    fn hits_may_resemble_a_text_that_is_avoided() {
+        assert_near(margin(&[text([1.0, 0.0], 1.0), text([0.0, 1.0], -0.5)], [0.1, 0.05]), 0.0);
     }
 
     #[test]

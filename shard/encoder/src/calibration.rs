@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::error::{Problem, unreadable};
 use super::model::{Model, OnnxGraph};
 
-/// In a model's folder, this file replaces what is known of the architecture.
+/// In a model's folder, the scales in this file replace those that are known of the architecture.
 const FILE: &str = "calibration.json";
 /// The least difference between the two scores of a scale; parts of a query are divided by it.
 const MIN_SPAN: f32 = 0.001;
@@ -61,12 +61,16 @@ impl Calibration {
             return Ok(if model.projection.is_some() { COMPACT } else { BUILT_IN });
         };
         let path = folder.join(FILE);
-        match std::fs::read(&path) {
-            Ok(json) => Self::parse(&json).map_err(|problem| format!("its {FILE} is not valid: {problem}").into()),
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(unreadable(&path)(error).into()),
-            Err(_) if model.is_built_in() => Ok(BUILT_IN),
-            Err(_) => Ok(Self::of_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model))),
-        }
+        let own = match std::fs::read(&path) {
+            Ok(json) => Self::parse(&json).map_err(|problem| format!("its {FILE} is not valid: {problem}"))?,
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(unreadable(&path)(error).into()),
+            Err(_) => Self::default(),
+        };
+        let known = match model.is_built_in() {
+            true => BUILT_IN,
+            false => Self::of_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model)),
+        };
+        Ok(Self { pictures: own.pictures.or(known.pictures), texts: own.texts.or(known.texts) })
     }
 
     fn parse(json: &[u8]) -> Result<Self, Problem> {
@@ -135,7 +139,10 @@ mod tests {
         assert_eq!(with("config.json", r#"{"model_type": "resnet"}"#).unwrap(), Calibration::default());
         assert_eq!(with("config.json", r#"{"model_type": "dinov2"}"#).unwrap().pictures, Some(DINOV2_PICTURES));
         let own = with(FILE, r#"{"texts": {"unrelated": 0.1, "alike": 0.25}}"#).unwrap();
-        assert_eq!(own, Calibration { pictures: None, texts: Some(ScoreScale { unrelated: 0.1, alike: 0.25 }) });
+        assert_eq!(
+            own,
+            Calibration { pictures: Some(DINOV2_PICTURES), texts: Some(ScoreScale { unrelated: 0.1, alike: 0.25 }) }
+        );
         for bad in [
             "",
             r#"{"text": {"unrelated": 0.1, "alike": 0.25}}"#,
