@@ -24,14 +24,12 @@
 #![forbid(unsafe_code)]
 
 mod aliases;
-pub mod attributes;
 mod backup;
 mod call;
 mod cluster;
 mod collections;
 mod connect;
 mod error;
-pub mod filter;
 mod images;
 mod ingest;
 mod list;
@@ -47,6 +45,8 @@ pub use error::{ClientError, FieldProblem, Origin};
 pub use images::{PutOutcome, ReadOptions, image_from_embedding, image_from_picture};
 pub use ingest::{IngestOptions, Ingested};
 pub use list::ListOptions;
+pub use omma_common::filter;
+pub use omma_proto::attributes;
 /// The messages of the public API.
 pub use omma_proto::v1 as proto;
 pub use search::SearchOptions;

@@ -1,6 +1,6 @@
 //! Code that all Omma processes share.
 //!
-//! Pure: [`ids`], [`slot`], [`vector`], [`topk`], [`session`], [`cache`], [`models`]. With side effects: [`error`],
+//! Pure: [`ids`], [`filter`], [`slot`], [`vector`], [`topk`], [`session`], [`cache`], [`models`]. With side effects: [`error`],
 //! [`deadline`], [`retry`], [`shutdown`], [`log_limit`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
 //! `server` also adds `serve`, `metrics`, `rpc` and `admin`.
 
@@ -15,6 +15,7 @@ pub mod error;
 pub mod fair;
 #[cfg(feature = "fetch")]
 pub mod fetch;
+pub mod filter;
 pub mod ids;
 pub mod limits;
 pub mod log_limit;

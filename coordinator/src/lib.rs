@@ -1,8 +1,8 @@
 //! Omma's coordinator: the public API, routing, fan-out and merge. It keeps no state: any number of coordinators can
 //! serve one cluster, and each can stop at any time.
 //!
-//! Imports go one way: `server → http → api → router → context → scatter → cluster_map → node_client → error`. Only
-//! `cluster_map` also asks the metadata leader through `router`.
+//! Imports go one way: `server → api → router → context → scatter → cluster_map → node_client → error`. Only
+//! `cluster_map` also asks the metadata leader through `router`. `api` takes its REST routes from `http`, which calls it over gRPC.
 
 #![forbid(unsafe_code)]
 
@@ -15,7 +15,6 @@ mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod http;
-pub mod json;
 mod metrics;
 mod node_client;
 mod probes;

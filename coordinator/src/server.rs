@@ -1,5 +1,6 @@
 //! Serves the public API until the shutdown.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,26 +8,19 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use omma_common::admin::{HealthSource, Probes};
-use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::rpc::{RpcLayer, Traces};
 use omma_common::serve::{ConnectionLimits, Security, listen};
 use omma_common::shutdown::Shutdown;
 use omma_common::tls::args::{peer_dialer, public_port};
-use omma_proto::v1::backup_service_server::BackupServiceServer;
-use omma_proto::v1::cluster_service_server::ClusterServiceServer;
-use omma_proto::v1::collection_service_server::CollectionServiceServer;
-use omma_proto::v1::image_service_server::ImageServiceServer;
-use omma_proto::v1::search_service_server::SearchServiceServer;
 use tokio::net::TcpListener;
-use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::server::HealthReporter;
-use tower::{BoxError, ServiceBuilder};
+use tower::{BoxError, ServiceBuilder, service_fn};
 
 use crate::access::{Access, AdmissionLayer};
-use crate::api::{Api, transport_errors};
+use crate::api::{Api, CALLS, transport_errors};
 use crate::cluster_map::ClusterCache;
 use crate::config::Args;
 use crate::context::Coordinator;
@@ -52,16 +46,6 @@ const MAX_HEADERS: u32 = 16 << 10;
 /// Time that running requests have left once a shutdown begins.
 const DRAIN: Duration = Duration::from_secs(10);
 
-/// Service names with a health status; "" is the whole process.
-const SERVICES: [&str; 6] = [
-    "",
-    <CollectionServiceServer<Api> as NamedService>::NAME,
-    <ImageServiceServer<Api> as NamedService>::NAME,
-    <SearchServiceServer<Api> as NamedService>::NAME,
-    <ClusterServiceServer<Api> as NamedService>::NAME,
-    <BackupServiceServer<Api> as NamedService>::NAME,
-];
-
 /// Serves the public API until `shutdown` begins, then gives running requests 10 s to end. `http` is the port of the
 /// REST API and the web page.
 ///
@@ -80,11 +64,11 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     let (health, health_service) = tonic_health::server::health_reporter();
     set_health(&health, ServingStatus::NotServing).await;
     let (connections, max_bytes) = (args.connections, args.limits.max_message_bytes);
-    let routes = routes(Api(Arc::clone(&coordinator)), health_service, max_bytes)?;
+    let routes = routes(Api(Arc::clone(&coordinator)), health_service)?;
     let layers = ServiceBuilder::new()
         // Outermost, so that it counts refusals too.
         .layer(RpcLayer::new(Traces::Begin))
-        .layer(AdmissionLayer { access: coordinator.access.clone(), limits: coordinator.clients.clone() })
+        .layer(AdmissionLayer { access: coordinator.access.clone(), limits: coordinator.clients.clone(), role_of: |path| CALLS.role(path) })
         .map_response(move |answer| transport_errors::explain(answer, max_bytes));
     let http = http.map(|listener| {
         let gateway = Gateway::new(layers.service(routes.clone()), max_bytes, coordinator.clients.clone());
@@ -95,7 +79,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             if address.ip().is_unspecified() { SocketAddr::from(([127, 0, 0, 1], address.port())) } else { address };
         let endpoint = format!("{scheme}://{local}");
         let page_config = http::PageConfig { endpoint, maps: coordinator.cluster.watch() };
-        http::serve(listener, gateway, args.allowed.clone(), page_config, connections, shutdown.clone())
+        http::serve(listener, &CALLS.routes, gateway, args.allowed.clone(), page_config, connections, shutdown.clone())
     });
     let mut server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -155,21 +139,21 @@ fn coordinator(
     Ok(Arc::new(Coordinator::new(cluster, args.limits, access, shutdown)))
 }
 
-/// All services of the public port, each with its largest message.
-fn routes(api: Api, health: HealthServer<impl Health>, max_bytes: usize) -> Result<Routes, BoxError> {
-    macro_rules! limited {
-        ($server:ident) => {
-            $server::new(api.clone()).max_decoding_message_size(max_bytes).max_encoding_message_size(MAX_MESSAGE_BYTES)
-        };
-    }
-    let routes = Routes::new(health.max_decoding_message_size(MAX_NAME_BYTES))
+/// All calls of the public port.
+fn routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, BoxError> {
+    let mut router = Routes::new(health.max_decoding_message_size(MAX_NAME_BYTES))
         .add_service(reflection()?.max_decoding_message_size(MAX_NAME_BYTES))
-        .add_service(limited!(CollectionServiceServer))
-        .add_service(limited!(ImageServiceServer))
-        .add_service(limited!(SearchServiceServer))
-        .add_service(limited!(ClusterServiceServer))
-        .add_service(limited!(BackupServiceServer));
-    Ok(routes.prepare())
+        .into_axum_router();
+    for row in &CALLS.rows {
+        let api = api.clone();
+        router = router.route_service(row.path, service_fn(move |request| row.serve(api.clone(), request).map(Ok)));
+    }
+    Ok(Routes::from(router).prepare())
+}
+
+/// The names of Omma's services.
+fn services() -> BTreeSet<&'static str> {
+    CALLS.rows.iter().map(|row| row.service()).collect()
 }
 
 /// Returns when the time for running requests is over.
@@ -180,7 +164,8 @@ async fn drained(probes: &Probes, shutdown: Shutdown) {
 }
 
 async fn set_health(health: &HealthReporter, status: ServingStatus) {
-    for name in SERVICES {
+    // "" is the whole process.
+    for name in services().into_iter().chain([""]) {
         health.set_service_status(name, status).await;
     }
 }
@@ -213,7 +198,7 @@ fn reflection() -> Result<
     let mut builder = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(omma_proto::DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
-    for name in SERVICES.into_iter().filter(|name| !name.is_empty()) {
+    for name in services() {
         builder = builder.with_service_name(name);
     }
     builder

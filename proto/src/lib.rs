@@ -1,4 +1,4 @@
-//! Generated code for Omma's protocol, written by `scripts/generate-protos`, and its [`codec`].
+//! Generated code for Omma's protocol, written by `scripts/generate-protos`, with its [`codec`] and its [`json`] form.
 //!
 //! [`v1`] is the public API. [`internal::v1`] has the messages between nodes, and the formats of replicated commands
 //! and stored log entries.
@@ -6,7 +6,10 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, clippy::all)]
 
+pub mod attributes;
 pub mod codec;
+mod conversions;
+pub mod json;
 
 /// The public API, package `omma.v1`.
 pub mod v1 {

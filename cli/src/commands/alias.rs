@@ -44,11 +44,7 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
         }
         AliasCommand::List => {
             let all = omma.list_aliases().await?;
-            let as_json = || {
-                let alias = |a: &omma_client::proto::Alias| json!({ "name": a.name, "collection": a.collection });
-                json!({ "aliases": all.iter().map(alias).collect::<Vec<_>>() })
-            };
-            context.output.result(as_json, || {
+            context.output.result(|| json!({ "aliases": all }), || {
                 let mut table = Table::new(&["alias", "collection"]);
                 all.iter().for_each(|alias| table.row([alias.name.clone(), alias.collection.clone()]));
                 if all.is_empty() { "There are no aliases.".into() } else { table.render() }

@@ -102,11 +102,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             let (moves, paused) = omma.moves().await?;
             let slot_moves = omma.slot_moves().await?;
             let status = omma.status().await?;
-            let all = || {
-                let slot_moves: Vec<_> = slot_moves.iter().map(json::slot_move).collect();
-                let moves: Vec<_> = moves.iter().map(json::replica_move).collect();
-                json!({ "paused": paused, "moves": moves, "slot_moves": slot_moves })
-            };
+            let all = || json!({ "paused": paused, "moves": moves, "slot_moves": slot_moves });
             let human = || format!("{}\n{}", replica_table(&moves, paused, &status), slot_table(&slot_moves));
             output.result(all, human)
         }
@@ -114,7 +110,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
 }
 
 fn node_json(id: u64, state: NodeState) -> Value {
-    json!({ "node_id": id.to_string(), "state": json::node_state(state) })
+    json!({ "node_id": id.to_string(), "state": json::name(state) })
 }
 
 /// Waits until `progress` returns nothing more, and prints it when it changes. A failed request does not matter: the
@@ -146,14 +142,14 @@ async fn draining(omma: &Omma, node_id: u64) -> Result<Option<String>, CliError>
         NodeState::Draining => {}
         NodeState::Drained => return Ok(None),
         state => {
-            let text = format!("the node is not being drained any more: it is {}", json::node_state(state));
+            let text = format!("the node is not being drained any more: it is {}", json::name(state));
             return Err(CliError::Failed(text));
         }
     }
     let (moves, paused) = omma.moves().await?;
     let moves = moves.iter().filter(|m| m.from_node_id == node_id).map(|m| {
         let group = format!("group {}", m.group_id);
-        progress(&group, &json::phase(m.phase()), m.done, m.total, m.remaining.as_ref())
+        progress(&group, &json::name(m.phase()), m.done, m.total, m.remaining.as_ref())
     });
     let left = format!("{} left", count(node.replica_count.into(), "replica", "replicas"));
     Ok(Some(progress_line(left, moves, paused)))
@@ -174,7 +170,7 @@ async fn regrouping(omma: &Omma, groups: u32) -> Result<Option<String>, CliError
     }
     let moves = moves.iter().map(|m| {
         let groups = format!("group {} to {}", m.from_group_id, m.to_group_id);
-        progress(&groups, &json::slot_phase(m.phase()), m.done, m.total, m.remaining.as_ref())
+        progress(&groups, &json::name(m.phase()), m.done, m.total, m.remaining.as_ref())
     });
     let there_are = format!("{} of {groups}", count(slots.len() as u64, "shard group", "shard groups"));
     Ok(Some(progress_line(there_are, moves, status.moves_paused)))
@@ -211,7 +207,7 @@ fn slot_table(moves: &[SlotMove]) -> String {
             m.from_group_id.to_string(),
             m.to_group_id.to_string(),
             thousands(m.slot_count.into()),
-            json::slot_phase(m.phase()),
+            json::name(m.phase()),
             thousands(m.done),
             thousands(m.total),
             time(m.elapsed.as_ref()),
@@ -228,8 +224,8 @@ fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse
             m.group_id.to_string(),
             address(status, m.from_node_id),
             address(status, m.to_node_id),
-            json::reason(m.reason()),
-            json::phase(m.phase()),
+            json::name(m.reason()),
+            json::name(m.phase()),
             thousands(m.done),
             thousands(m.total),
             time(m.elapsed.as_ref()),

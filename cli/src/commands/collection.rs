@@ -4,11 +4,10 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use omma_client::proto::{Collection, Quantization, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::json;
 use crate::table::Table;
 use crate::text::{count, thousands};
 
@@ -101,13 +100,13 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 expiry_attribute: args.expiry_attribute.unwrap_or_default(),
             };
             let made = omma.create_collection_with(&args.name, options).await?;
-            context.output.result(|| json::collection(&made), || table(std::slice::from_ref(&made), false))
+            context.output.result(|| json!(made), || table(std::slice::from_ref(&made), false))
         }
         CollectionCommand::Get { name } => {
             let collection = omma.get_collection(&name).await?;
             let expired = expired(&omma, &collection).await?;
             let for_programs = || {
-                let mut value = json::collection(&collection);
+                let mut value = json!(collection);
                 value["expired_count"] = json!(expired);
                 value
             };
@@ -118,7 +117,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
         CollectionCommand::List => {
             let all = omma.list_collections().await?;
             context.output.result(
-                || Value::Array(all.iter().map(json::collection).collect()),
+                || json!({ "collections": all }),
                 || if all.is_empty() { "There are no collections yet.".into() } else { table(&all, false) },
             )
         }
@@ -126,7 +125,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let expiry_attribute = expiry_attribute.or(no_expiry.then(String::new));
             let changed = omma.update_collection(&name, CollectionChanges { expiry_attribute, picture_url }).await?;
             let for_people = || format!("{}{}", table(std::slice::from_ref(&changed), false), expiry(&changed, 0));
-            context.output.result(|| json::collection(&changed), for_people)
+            context.output.result(|| json!(changed), for_people)
         }
         CollectionCommand::Delete { name } => {
             omma.delete_collection(&name).await?;

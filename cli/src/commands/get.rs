@@ -11,7 +11,6 @@ use super::Context;
 use super::search::consistency;
 use crate::args::InCollection;
 use crate::exit::CliError;
-use crate::json;
 use crate::output::note;
 use crate::table::Table;
 use crate::text::hex;
@@ -50,7 +49,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     }
     let missing: Vec<&String> = args.ids.iter().filter(|id| !images.iter().any(|i| i.id == **id)).collect();
     context.output.result(
-        || json!({ "images": images.iter().map(json::image).collect::<Vec<_>>(), "missing": missing }),
+        || json!({ "images": images, "missing": missing }),
         || if images.is_empty() { String::new() } else { table(&images) },
     )?;
     for id in &missing {
@@ -66,7 +65,7 @@ pub(super) fn table(images: &[Image]) -> String {
             [] => "(put as an embedding)".to_owned(),
             digest => hex(&digest[..digest.len().min(8)]) + "…",
         };
-        table.row([image.id.clone(), digest, json::attributes(&image.attributes).to_string()]);
+        table.row([image.id.clone(), digest, json!(image.attributes).to_string()]);
     }
     table.render()
 }

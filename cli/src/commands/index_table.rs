@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use omma_client::proto::{AttributeValue, Collection, Image};
 use omma_client::{ClientError, ListOptions, Omma, filter};
 use omma_common::limits::MAX_IDS;
+use serde_json::json;
 
 use super::nothing_found::class;
 use crate::exit::{CliError, blocking};
 use crate::indexing::PictureFile;
 use crate::indexing::attributes::{self, AsText, Table, type_name};
 use crate::indexing::ids::file_of;
-use crate::json;
 use crate::output::note;
 
 pub(super) async fn read_table(path: PathBuf, as_text: AsText) -> Result<Table, CliError> {
@@ -49,7 +49,7 @@ pub(super) async fn check_types(
     for (attribute, value) in table.examples() {
         let other = others.get(attribute).map(|(_, old)| (old, class(old), class(value)));
         if let Some((old, Some(before), Some(now))) = other.filter(|(_, before, now)| before != now) {
-            let example = json::attribute(old);
+            let example = json!(old);
             note(format!(
                 "omma: {attribute} is {now} in {file}, but {before} in {name}, such as {example}: a filter finds only one of them"
             ));

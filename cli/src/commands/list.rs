@@ -1,17 +1,16 @@
 //! `omma list` and `omma count`.
 
 use clap::Args;
-use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder, ValueCount};
+use omma_client::proto::{AttributeCounts, Filter, Image, ImageOrder};
 use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::Context;
 use super::get::table;
 use super::nothing_found::{compared, tell_wrong_name};
 use crate::args::InCollection;
 use crate::exit::CliError;
-use crate::json;
 use crate::output::note;
 use crate::table::Table;
 
@@ -97,7 +96,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         tell_wrong_name(&omma, collection, order.chain(filter).collect()).await?;
     }
     context.output.result(
-        || json!({ "images": images.iter().map(json::image).collect::<Vec<_>>(), "more": more }),
+        || json!({ "images": images, "more": more }),
         || table(&images),
     )?;
     if more {
@@ -121,19 +120,8 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
         let hint = if n < MAX_VALUES as usize { format!(" (-n {MAX_VALUES} shows more)") } else { String::new() };
         note(format!("omma: {attribute} has more values than these {n}, which have the most images{hint}"));
     }
-    let value = |count: &ValueCount| {
-        let value = count.value.as_ref().map(json::attribute);
-        json!({ "value": value, "image_count": count.image_count })
-    };
-    let of = |counts: &AttributeCounts| {
-        let values: Vec<_> = counts.values.iter().map(value).collect();
-        (counts.attribute.clone(), json!({ "values": values, "truncated": counts.truncated }))
-    };
     context.output.result(
-        || {
-            let attributes: Map<String, Value> = counts.attributes.iter().map(of).collect();
-            json!({ "image_count": counts.image_count, "attributes": attributes })
-        },
+        || json!(counts),
         || {
             let tables = counts.attributes.iter().map(values);
             std::iter::once(format!("{}\n", counts.image_count)).chain(tables).collect::<Vec<_>>().join("\n")
@@ -144,7 +132,7 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
 fn values(counts: &AttributeCounts) -> String {
     let mut table = Table::new(&["value", ">images"]);
     for value in &counts.values {
-        let name = value.value.as_ref().map(json::attribute).unwrap_or_default();
+        let name = json!(value.value);
         table.row([name.to_string(), value.image_count.to_string()]);
     }
     format!("{}:\n{}", counts.attribute, table.render())

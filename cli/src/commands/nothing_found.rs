@@ -7,7 +7,6 @@ use omma_client::proto::{AttributeValue, Filter, Image, Query};
 use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
 
 use crate::exit::CliError;
-use crate::json;
 use crate::output::note;
 
 /// Most attributes to check.
@@ -110,7 +109,7 @@ fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Opti
     let mut stored = having.iter().filter_map(|image| image.attributes.get(attribute));
     let example = stored.clone().next()?;
     let other = stored.all(|stored| class(stored) != Some(wanted));
-    let (is, example) = (class(example)?, json::attribute(example));
+    let (is, example) = (class(example)?, json!(example));
     other.then(|| format!("{attribute} is {is} here, such as {example}, which cannot be compared with {wanted}."))
 }
 

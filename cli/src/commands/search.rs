@@ -16,7 +16,6 @@ use super::{Context, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::indexing::{Limits, scale_to_fit};
-use crate::json;
 use crate::table::Table;
 use crate::text::{duration, proto_duration};
 
@@ -137,7 +136,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     if answer.hits.is_empty() {
         let why = nothing_found::reason(&omma, collection, &query, &options).await;
         let for_programs = || {
-            let mut value = json::search_response(&answer);
+            let mut value = json!(answer);
             value["nothing_found"] = json!(why);
             value
         };
@@ -148,7 +147,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     {
         nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
-    context.output.result(|| json::search_response(&answer), || human(&answer, hits(&answer)))
+    context.output.result(|| json!(answer), || human(&answer, hits(&answer)))
 }
 
 async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
@@ -225,7 +224,7 @@ fn hits(answer: &SearchResponse) -> String {
     columns.extend(answer.hits.iter().any(|hit| !hit.attributes.is_empty()).then_some("attributes"));
     let mut table = Table::new(&columns);
     for (i, hit) in answer.hits.iter().enumerate() {
-        let attributes = json::attributes(&hit.attributes).to_string();
+        let attributes = json!(hit.attributes).to_string();
         let mut cells = vec![(i + 1).to_string(), format!("{:.4}", hit.score)];
         cells.extend(hit.relevance.map(|relevance| format!("{relevance:.2}")));
         cells.extend([hit.id.clone(), attributes]);

@@ -13,7 +13,7 @@ use crate::text::{duration, hex, proto_duration, thousands};
 
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let status = context.connect().await?.status().await?;
-    context.output.result(|| json::status(&status), || human(&status))
+    context.output.result(|| serde_json::json!(status), || human(&status))
 }
 
 fn human(status: &GetClusterStatusResponse) -> String {
@@ -99,7 +99,7 @@ fn groups(status: &GetClusterStatusResponse) -> String {
             row.push(address(status, replica.node_id));
             if replica.reachable {
                 row.extend([
-                    json::role(replica.role()),
+                    json::name(replica.role()),
                     thousands(replica.applied_index),
                     thousands(replica.image_count),
                     thousands(replica.graph_count),
@@ -116,7 +116,7 @@ fn groups(status: &GetClusterStatusResponse) -> String {
 }
 
 fn agreement(group: &GroupStatus) -> String {
-    match json::agreement(group.agreement()).as_str() {
+    match json::name(group.agreement()).as_str() {
         _ if group.leader_node_id == 0 => "NO LEADER".into(),
         "different" => "DIFFERENT".into(),
         other => other.replace('_', " "),
@@ -128,7 +128,7 @@ fn state(node: &NodeStatus) -> String {
     let reached = if node.reachable { "up" } else { "unreachable" };
     match node.state() {
         NodeState::Active | NodeState::Unspecified => reached.to_owned(),
-        state => format!("{reached}, {}", json::node_state(state)),
+        state => format!("{reached}, {}", json::name(state)),
     }
 }
 

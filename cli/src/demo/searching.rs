@@ -8,7 +8,6 @@ use super::transforms::{TRANSFORMS, Transform, open, thumbnail};
 use crate::commands::search::where_time_went;
 use crate::exit::CliError;
 use crate::indexing::PictureFile;
-use crate::json;
 use crate::output::{Output, note};
 use crate::sheet::{Query, Row, Tile};
 use crate::table::Table;
@@ -48,7 +47,7 @@ pub(super) async fn search_copies(
             "original": original.id,
             "transform": transform.label,
             "rank": rank,
-            "response": json::search_response(&answer),
+            "response": answer,
         }));
         searched.rows.push(Row {
             title: transform.label.into(),

@@ -7,7 +7,6 @@ use super::searching::{K, Searched, hits_table, tiles};
 use crate::commands::search::where_time_went;
 use crate::exit::CliError;
 use crate::indexing::PictureFile;
-use crate::json;
 use crate::output::Output;
 use crate::sheet::{Query, Row};
 
@@ -49,7 +48,7 @@ pub(super) async fn search_sentences(
         let fits = answer.hits.first().and_then(|best| best.relevance).is_none_or(|relevance| relevance >= 0.5);
         let title = &format!("{title}{}", if fits { "" } else { ". Nothing fits well; these are the nearest" });
         output.say(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&answer)))?;
-        searched.json.push(json!({ "text": text, "response": json::search_response(&answer) }));
+        searched.json.push(json!({ "text": text, "response": answer }));
         searched.rows.push(Row {
             title: title.into(),
             note: timings,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import os
-import re
 from collections.abc import Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -18,7 +17,6 @@ Value: TypeAlias = str | int | float | bool | datetime | list[str]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _INTEGERS = range(-(2**63), 2**63)
-_TIME = re.compile(r"(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d+))? ?(?:[Zz]|([+-])(\d\d):?(\d\d)?)", re.ASCII)
 
 
 def is_missing(value: Any) -> bool:
@@ -124,32 +122,6 @@ def to_datetime(moment: Any) -> datetime:
 def _datetime_to_proto(value: datetime) -> pb.AttributeValue:
     # `omma index` also treats times without a time zone as UTC.
     since = (value if value.tzinfo else value.replace(tzinfo=UTC)) - _EPOCH
-    return timestamp(since.days * 86_400 + since.seconds, since.microseconds * 1000)
-
-
-def timestamp(seconds: int, nanos: int = 0) -> pb.AttributeValue:
-    """Creates a time from the seconds since 1970."""
-    value = pb.AttributeValue()
-    value.timestamp_value.seconds, value.timestamp_value.nanos = seconds, nanos
-    return value
-
-
-def parse_time(text: str) -> tuple[int, int] | None:
-    """Parses an RFC 3339 text: a date, which stands for its first moment in UTC, or a date with a time and an offset from
-    UTC. Returns seconds since 1970 and nanoseconds, or None for other texts.
-    """
-    found = _TIME.fullmatch(f"{text}T00:00:00Z" if len(text) == 10 else text)
-    if not found:
-        return None
-    year, month, day, hour, minute, second = (int(part) for part in found.groups()[:6])
-    fraction, sign, hours, minutes = found.groups()[6:]
-    if hour > 23 or minute > 59 or second > 60 or int(minutes or 0) > 59 or int(hours or 0) > 23:
-        return None
-    try:
-        days = date(year, month, day).toordinal() - _EPOCH.toordinal()
-    except ValueError:
-        return None
-    offset = (int(hours or 0) * 3600 + int(minutes or 0) * 60) * (-1 if sign == "-" else 1)
-    # A leap second counts as the one before.
-    since = days * 86_400 + hour * 3600 + minute * 60 + min(second, 59) - offset
-    return since, int((fraction or "0")[:9].ljust(9, "0"))
+    time = pb.AttributeValue()
+    time.timestamp_value.seconds, time.timestamp_value.nanos = since.days * 86_400 + since.seconds, since.microseconds * 1000
+    return time

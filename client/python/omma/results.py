@@ -274,8 +274,8 @@ class CollectionInfo:
     """The precision of the embeddings in the search index; None for the server's default."""
 
     @staticmethod
-    def _from_proto(c: pb.Collection, has_count: bool) -> CollectionInfo:
-        space, images = c.vector_space, c.image_count if has_count else None
+    def _from_proto(c: pb.Collection) -> CollectionInfo:
+        space, images = c.vector_space, c.image_count if c.HasField("image_count") else None
         return CollectionInfo(
             name=c.name,
             images=images,

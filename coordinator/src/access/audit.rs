@@ -12,14 +12,14 @@ use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use tonic::codegen::http::Request;
 
-use super::rpcs::is_read;
-
 /// One call, or one stream. Its line is written when this is dropped, even if the caller does not wait for the end.
 pub(crate) struct AuditEvent<'a> {
     /// The caller's name; `None` if callers need no credentials.
     pub(crate) who: Option<&'a str>,
     pub(crate) address: Option<SocketAddr>,
     pub(crate) rpc: &'a str,
+    /// Whether the call only reads, and is frequent.
+    pub(crate) is_read: bool,
     /// Empty if the call concerns no collection.
     pub(crate) collection: &'a str,
     /// `OK`, the error's reason, or [`CANCELLED`].
@@ -49,7 +49,7 @@ impl Drop for AuditEvent<'_> {
         let collection = shown_collection_name(self.collection);
         let address = self.address.map(|a| a.to_string()).unwrap_or_default();
         let is_denied = [Reason::Unauthenticated, Reason::PermissionDenied].map(Reason::name).contains(&outcome);
-        if !is_denied && is_read(rpc) {
+        if !is_denied && self.is_read {
             tracing::debug!(target: "audit", who, address, rpc, collection, outcome);
         } else if let Some(LogPermit { skipped }) =
             limit_of_failures(outcome).map_or(Some(LogPermit::default()), LogLimit::try_acquire)
@@ -65,6 +65,7 @@ pub(super) fn audit_refused<B>(request: &Request<B>, who: Option<&str>, error: &
         who,
         address: request.extensions().get::<ConnectInfo>().map(|info| info.address),
         rpc: request.uri().path().rsplit('/').next().unwrap_or_default(),
+        is_read: false,
         collection: "",
         outcome: error.reason.name(),
     });

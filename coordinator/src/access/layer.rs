@@ -13,9 +13,14 @@ use tower::util::{BoxCloneSyncService, service_fn};
 
 use super::Access;
 use super::audit::audit_refused;
-use super::caller::{Caller, ClientId};
+use super::caller::{Caller, ClientId, Role};
 use super::limits::{ClientLimits, RequestMemory, reserving};
-use super::rpcs::{Requirement, requirement};
+
+/// The health check has nothing confidential, and the probes of an orchestrator have no credentials.
+const OPEN: &str = "/grpc.health.v1.Health/Check";
+/// Calls that need credentials, but no role.
+const FOR_ANY_CALLER: [&str; 2] =
+    ["/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"];
 
 /// What each admitted request has, as an extension.
 #[derive(Debug, Clone)]
@@ -32,6 +37,8 @@ pub(crate) struct Admitted {
 pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
     pub(crate) limits: Arc<ClientLimits>,
+    /// The role that the call with a path needs; `None` if Omma has no such call.
+    pub(crate) role_of: fn(&str) -> Option<Role>,
 }
 
 impl AdmissionLayer {
@@ -40,15 +47,18 @@ impl AdmissionLayer {
         if !self.access.requires_credentials() {
             return self.access.caller(request.headers());
         }
-        // The error does not contain the path, because a stranger's may be long.
-        let requirement = requirement(request.uri().path())
-            .ok_or_else(|| ApiError::new(Reason::PermissionDenied, "unknown method: check the client's version"))?;
-        if requirement == Requirement::Nothing {
+        let path = request.uri().path();
+        if path == OPEN {
             return Ok(Arc::new(Caller::without_rights()));
+        }
+        let role = (self.role_of)(path);
+        if role.is_none() && !FOR_ANY_CALLER.contains(&path) {
+            // The error does not contain the path, because a stranger's may be long.
+            return Err(ApiError::new(Reason::PermissionDenied, "unknown method: check the client's version"));
         }
         let caller = self.access.caller(request.headers());
         let caller = caller.inspect_err(|e| audit_refused(request, Some("unknown"), e))?;
-        if let Requirement::Role(role) = requirement {
+        if let Some(role) = role {
             caller.check_role(role).inspect_err(|e| audit_refused(request, caller.name.as_deref(), e))?;
         }
         Ok(caller)

@@ -1,4 +1,4 @@
-//! Authentication and authorisation. Credentials identify a [`Caller`], a table says what each call requires, and the
+//! Authentication and authorisation. Credentials identify a [`Caller`], the table of calls says what each call requires, and the
 //! message says which collection it concerns. Everything that is not explicitly allowed is denied.
 //!
 //! The layer checks credentials and roles before it reads a message. `api` checks the collection afterwards.
@@ -10,7 +10,6 @@ pub mod keys;
 mod layer;
 mod limits;
 mod refusals;
-pub(crate) mod rpcs;
 mod scope;
 
 use std::path::PathBuf;
@@ -27,7 +26,7 @@ pub use jwt::JwtConfig;
 pub(crate) use layer::{AdmissionLayer, Admitted};
 pub(crate) use limits::{ClientLimits, RequestMemory};
 pub(crate) use refusals::RefusalCost;
-pub(crate) use scope::{Scope, Scoped};
+pub(crate) use scope::Scope;
 
 use jwt::Tokens;
 use keys::Keys;

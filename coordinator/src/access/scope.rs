@@ -1,7 +1,4 @@
-//! The scope of a message: the collection or cluster that it concerns. Every request type needs a row in the table
-//! below, or the API does not compile.
-
-use omma_proto::v1 as pb;
+//! The scope of a message: the collection or cluster that it concerns.
 
 /// What a call concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,50 +30,4 @@ impl<'a> Scope<'a> {
             Cluster | Deferred => "",
         }
     }
-}
-
-/// A message of the public API.
-pub(crate) trait Scoped {
-    /// What the message concerns.
-    fn scope(&self) -> Scope<'_>;
-}
-
-macro_rules! scopes {
-    ($($message:ident => $scope:ident $(($field:ident $(, $uid:ident)?))?,)*) => {
-        $(impl Scoped for pb::$message {
-            fn scope(&self) -> Scope<'_> { Scope::$scope $((&self.$field $(, self.$uid)?))? }
-        })*
-    };
-}
-
-scopes! {
-    // With an alias, these could change a collection of the same name that was created just now.
-    CreateCollectionRequest => Collection(name),
-    UpdateCollectionRequest => Collection(name),
-    DeleteCollectionRequest => Collection(name),
-    SetAliasRequest => Collection(collection),
-    DeleteAliasRequest => Collection(name),
-    GetCollectionRequest => CollectionOrAlias(name),
-    PutImagesRequest => CollectionOrAlias(collection),
-    GetImageRequest => CollectionOrAlias(collection),
-    BatchGetImagesRequest => CollectionOrAlias(collection),
-    DeleteImagesRequest => of(collection, collection_uid),
-    ListImagesRequest => CollectionOrAlias(collection),
-    CountImagesRequest => CollectionOrAlias(collection),
-    DeleteMatchingImagesRequest => of(collection, collection_uid),
-    SearchRequest => CollectionOrAlias(collection),
-    BatchSearchRequest => CollectionOrAlias(collection),
-    BeginBackupRequest => CollectionOrAlias(collection),
-    ReadBackupRequest => CollectionOrAlias(collection),
-    RestoreImagesRequest => of(collection, collection_uid),
-    ListCollectionsRequest => Deferred,
-    ListAliasesRequest => Deferred,
-    GetClusterStatusRequest => Cluster,
-    DrainNodeRequest => Cluster,
-    UndrainNodeRequest => Cluster,
-    RemoveNodeRequest => Cluster,
-    PauseMovesRequest => Cluster,
-    ResumeMovesRequest => Cluster,
-    ListMovesRequest => Cluster,
-    SetGroupCountRequest => Cluster,
 }

@@ -51,7 +51,7 @@ impl SnapshotToken {
             let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
             Some(Self { node: number()?, group: GroupId::try_from(number()?).ok()?, backup_id: number()? })
         };
-        read().ok_or_else(|| ApiError::field("backup_token", "is not one that BeginBackup returned"))
+        read().ok_or_else(|| ApiError::field("backup_token", "is not the token of a snapshot"))
     }
 }
 
@@ -111,7 +111,7 @@ pub(super) async fn read(
     let SnapshotToken { node, group, backup_id } = SnapshotToken::read(&request.backup_token)?;
     let after_key = match request.page_token.as_str() {
         "" => 0,
-        token => token.parse().map_err(|_| ApiError::field("page_token", "is not one that ReadBackup returned"))?,
+        token => token.parse().map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?,
     };
     let map = context.cluster().map().await?;
     let gone = || {

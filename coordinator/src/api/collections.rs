@@ -129,7 +129,7 @@ pub(super) async fn list(
     request: pb::ListCollectionsRequest,
 ) -> Result<pb::ListCollectionsResponse, ApiError> {
     let size = pages::size(request.page_size)?;
-    let after = pages::read_token("ListCollections", &request.page_token)?;
+    let after = pages::read_token(&request.page_token)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let visible = |c: &&Arc<Collection>| {
         !c.deleting && c.entry.name.as_bytes() > &after[..] && context.caller.may_see(&c.entry.name)

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use omma_client::filter::exists;
+use omma_common::filter::exists;
 use omma_common::error::ApiError;
 use omma_common::ids::METADATA_GROUP;
 use omma_common::retry::Backoff;
@@ -14,7 +14,7 @@ use omma_common::session::Session;
 use omma_proto::internal::v1::{self as node, RememberRequest};
 use omma_proto::v1 as pb;
 
-use super::filter;
+use super::{filter, unknown_attributes};
 use super::list::count;
 use super::propose::note;
 use super::request_id::identity;
@@ -30,8 +30,7 @@ pub(super) async fn delete_matching_images(
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
-    let wanted = request.filter.as_ref().ok_or_else(missing)?;
-    filter::check("filter", Some(wanted))?;
+    let wanted = &filter::read("filter", request.filter.as_ref())?.ok_or_else(missing)?;
     let identity = Some(identity(&context, &*request, &request.request_id)?).filter(|_| !request.request_id.is_empty());
     if !request.allow_unknown_attributes {
         check_negated(&context, &collection, wanted).await?;
@@ -62,7 +61,7 @@ async fn check_negated(context: &Context, collection: &Collection, wanted: &pb::
             count(GroupReader { context, collection, freshness: &freshness }, Some(wanted), &[], 0).await?.image_count,
         )
     };
-    for attribute in filter::negated_attributes(wanted) {
+    for attribute in filter::attributes(wanted, true) {
         if count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
             continue;
         }
@@ -95,7 +94,9 @@ async fn delete(
     let freshness = Freshness { consistency: pb::Consistency::Linearizable, session };
     let reader = GroupReader { context, collection, freshness: &freshness };
     let remaining_count = count(reader, Some(filter), &[], 0).await?.image_count;
-    Ok(pb::DeleteMatchingImagesResponse { deleted_count, remaining_count, session_token, collection_uid })
+    let unmet = Some(filter).filter(|_| deleted_count + remaining_count == 0);
+    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    Ok(pb::DeleteMatchingImagesResponse { deleted_count, remaining_count, session_token, collection_uid, unknown_attributes })
 }
 
 /// Asks each group once. Returns the number of deleted images.

@@ -1,8 +1,9 @@
-//! Validates filters (pure). Each error names the field and its problem.
+//! Parses and validates filters (pure). Each error names the field and its problem.
 
 use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
+use omma_common::filter::parse;
 use omma_common::limits::{MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DEPTH, MAX_FILTER_VALUES};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
@@ -12,9 +13,26 @@ use prost::Message;
 
 use super::validate;
 
-/// Checks a filter, if there is one; `field` is its path in the request.
-pub(super) fn check(field: &str, filter: Option<&Filter>) -> Result<(), ApiError> {
-    let Some(filter) = filter else { return Ok(()) };
+/// Checks a filter, if there is one, and parses it if it is a text. `field` is its path in the request.
+pub(super) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+    let Some(filter) = filter else { return Ok(None) };
+    let Some(Condition::Text(text)) = &filter.condition else { return check(field, filter).map(|()| Some(filter.clone())) };
+    validate::bytes_at_most(field, text.len(), "filter bytes", MAX_FILTER_BYTES)?;
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    let parsed = parse(text).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
+    // The path of a condition means nothing in a text.
+    check(field, &parsed).map_err(|error| match error.fields.first() {
+        Some((path, problem)) if path != field => {
+            ApiError { metadata: error.metadata.clone(), ..ApiError::field(field, format!("has a part that {problem}")) }
+        }
+        _ => error,
+    })?;
+    Ok(Some(parsed))
+}
+
+fn check(field: &str, filter: &Filter) -> Result<(), ApiError> {
     let (bytes, mut conditions) = (filter.encoded_len(), 0);
     validate::at_most(field, ["is", "bytes large"], bytes, "filter bytes", MAX_FILTER_BYTES)
         .map_err(|error| error.with("actual", bytes))?;
@@ -23,16 +41,17 @@ pub(super) fn check(field: &str, filter: Option<&Filter>) -> Result<(), ApiError
         .map_err(|error| error.with("actual", conditions))
 }
 
-/// The attributes in conditions that the filter negates. Images without them satisfy these parts.
-pub(super) fn negated_attributes(filter: &Filter) -> BTreeSet<&str> {
+/// The attributes in those conditions that the filter negates, or in the others. Images without an attribute satisfy a
+/// negated condition on it, and no other.
+pub(super) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<&str> {
     let mut found = BTreeSet::new();
-    add_negated(filter, false, &mut found);
+    add_negated(filter, !negated, &mut found);
     found
 }
 
 fn add_negated<'a>(filter: &'a Filter, negated: bool, found: &mut BTreeSet<&'a str>) {
     let attribute = match &filter.condition {
-        None => return,
+        None | Some(Condition::Text(_)) => return,
         Some(Condition::Negation(part)) => return add_negated(part, !negated, found),
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
             return list.filters.iter().for_each(|part| add_negated(part, negated, found));
@@ -55,6 +74,7 @@ fn check_part(field: &str, filter: &Filter, depth: usize, conditions: &mut usize
     *conditions += 1;
     match &filter.condition {
         None => Err(ApiError::field(field, "has no condition")),
+        Some(Condition::Text(_)) => Err(ApiError::field(field, "is a text, which can only be a whole filter")),
         Some(Condition::Equals(c)) => {
             let field = format!("{field}.equals");
             attribute(&field, &c.attribute)?;

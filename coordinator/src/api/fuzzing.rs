@@ -9,9 +9,7 @@ use prost::Message;
 use tokio::runtime::{Builder, Runtime};
 use tonic::Request;
 
-use super::{
-    aliases, backup, cluster, collections, delete, delete_matching, get, ingest, list, nodes, put, request_id, search,
-};
+use super::{CALLS, ingest, request_id};
 use crate::access::{Access, Admitted, Caller, ClientId, RequestMemory};
 use crate::cluster_map::{ClusterCache, Collection};
 use crate::config::{AccessArgs, Limits};
@@ -20,47 +18,28 @@ use crate::node_client::Nodes;
 
 type Checked = Result<(), ApiError>;
 
-macro_rules! kinds {
-    ($($message:ident => $handler:expr,)*) => {
-        /// Each request message and its handler. Add new ones at the end: the corpus depends on the order.
-        const KINDS: &[(&str, fn(&[u8]) -> Checked)] =
-            &[$((stringify!($message), |bytes| handle::<pb::$message, _, _>(bytes, $handler)),)*];
-    };
+/// Gives the bytes of a message to the handler of its call.
+pub(super) type Handler = Box<dyn Fn(&[u8]) -> Checked + Send + Sync>;
+
+pub(super) fn handler<M: Message + Default + 'static, T, F>(handler: fn(Context, M) -> F) -> Handler
+where
+    F: Future<Output = Result<T, ApiError>> + 'static,
+{
+    Box::new(move |bytes| handle(bytes, handler))
 }
 
-kinds! {
-    SearchRequest => |context, m| search::search_one(context, collection(), Arc::new(m)),
-    BatchSearchRequest => |context, m| search::search_many(context, collection(), Arc::new(m)),
-    PutImagesRequest => |context, m| put::put_images(context, collection(), Arc::new(m)),
-    IngestImagesRequest => |context, m| async move {
-        let write = request_id::WriteId::new(&context, &m.collection, &m.request_id)?;
-        ingest::image::put_into(&context, &collection(), m.image.unwrap_or_default(), &write).await
-    },
-    BatchGetImagesRequest => |context, m| get::batch_get_images(context, collection(), Arc::new(m)),
-    DeleteImagesRequest => |context, m| delete::delete_images(context, collection(), Arc::new(m)),
-    CreateCollectionRequest => collections::create,
-    ListCollectionsRequest => collections::list,
-    ListMovesRequest => nodes::list_moves,
-    GetImageRequest => |context, m| get::get_image(context, collection(), Arc::new(m)),
-    GetCollectionRequest => collections::get,
-    DeleteCollectionRequest => collections::delete,
-    BeginBackupRequest => |context, m| backup::begin(context, collection(), Arc::new(m)),
-    ReadBackupRequest => |context, m| backup::read(context, collection(), Arc::new(m)),
-    RestoreImagesRequest => |context, m| backup::restore(context, collection(), Arc::new(m)),
-    DrainNodeRequest => nodes::drain,
-    UndrainNodeRequest => nodes::undrain,
-    RemoveNodeRequest => nodes::remove,
-    SetGroupCountRequest => nodes::set_group_count,
-    GetClusterStatusRequest => cluster::cluster_status,
-    PauseMovesRequest => nodes::pause,
-    ResumeMovesRequest => nodes::resume,
-    ListImagesRequest => |context, m| list::list_images(context, collection(), Arc::new(m)),
-    CountImagesRequest => |context, m| list::count_images(context, collection(), Arc::new(m)),
-    DeleteMatchingImagesRequest => |context, m| delete_matching::delete_matching_images(context, collection(), Arc::new(m)),
-    UpdateCollectionRequest => collections::update,
-    SetAliasRequest => aliases::set,
-    DeleteAliasRequest => aliases::delete,
-    ListAliasesRequest => aliases::list,
+pub(super) fn in_collection<M, T, F>(handler: fn(Context, Arc<Collection>, Arc<M>) -> F) -> Handler
+where
+    M: Message + Default + 'static,
+    F: Future<Output = Result<T, ApiError>> + 'static,
+{
+    Box::new(move |bytes| handle(bytes, |context, message| handler(context, collection(), Arc::new(message))))
+}
+
+/// Handles one message of the stream of images.
+pub(super) async fn ingest_one(context: Context, into: Arc<Collection>, m: Arc<pb::IngestImagesRequest>) -> Checked {
+    let write = request_id::WriteId::new(&context, &m.collection, &m.request_id)?;
+    ingest::image::put_into(&context, &into, m.image.clone().unwrap_or_default(), &write).await.map(drop)
 }
 
 /// Gives one message to its handler. The first byte selects its type. An error must be short and name its field.
@@ -69,8 +48,7 @@ kinds! {
 /// If an error is not so.
 pub fn requests(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
-    let (_, handle) = KINDS[usize::from(*kind) % KINDS.len()];
-    if let Err(error) = handle(bytes) {
+    if let Err(error) = (CALLS.rows[usize::from(*kind) % CALLS.rows.len()].fuzz)(bytes) {
         assert!(!error.fields.is_empty(), "{error:?} names no field");
         // An error is sent in headers, so its size must not depend on the request.
         let largest = error.to_rpc_status().encoded_len();
@@ -118,7 +96,7 @@ fn collection() -> Arc<Collection> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeMap;
     use std::path::PathBuf;
 
     use omma_proto::v1::query::Target;
@@ -134,29 +112,17 @@ mod tests {
         files.iter().for_each(|file| requests(&std::fs::read(file).unwrap()));
     }
 
-    /// The request messages of the public API.
-    fn requested() -> BTreeSet<String> {
-        let set = prost_types::FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap();
-        let services = set.file.iter().filter(|file| file.package() == "omma.v1").flat_map(|file| &file.service);
-        let methods = services.flat_map(|service| &service.method);
-        methods.map(|method| method.input_type().trim_start_matches(".omma.v1.").to_owned()).collect()
-    }
-
-    #[test]
-    fn every_message_of_the_public_api_is_fuzzed() {
-        let kinds: BTreeSet<String> = KINDS.iter().map(|(name, _)| (*name).to_owned()).collect();
-        assert_eq!(kinds, requested(), "give each message its handler");
-        assert_eq!(kinds.len(), KINDS.len(), "a message is there twice");
-    }
-
     /// Writes the seeds below `OMMA_FUZZ_SEEDS`, if that is set.
     #[test]
     fn every_seed_is_harmless() {
         let into = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
         let mut seeds = seeds();
-        for (kind, (name, handle)) in (0u8..).zip(KINDS) {
-            let message = seeds.remove(name).unwrap_or_else(|| panic!("{name} has no seed"));
-            handle(&message).unwrap_or_else(|error| panic!("{name}: {error}"));
+        for (kind, row) in (0u8..).zip(&CALLS.rows) {
+            let (name, seed) = (row.rpc.name, seeds.remove(format!("{}Request", row.rpc.name).as_str()));
+            if let Some(seed) = &seed {
+                (row.fuzz)(seed).unwrap_or_else(|error| panic!("{name}: {error}"));
+            }
+            let message = seed.unwrap_or_default();
             let seed = [vec![kind], message].concat();
             requests(&seed);
             if let Some(into) = &into {
@@ -167,7 +133,7 @@ mod tests {
         assert!(seeds.is_empty(), "{seeds:?}");
     }
 
-    /// One valid message of each type.
+    /// Valid messages. A call without one begins with an empty message.
     fn seeds() -> BTreeMap<&'static str, Vec<u8>> {
         let mut seeds = BTreeMap::new();
         macro_rules! seed {

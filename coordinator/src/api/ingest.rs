@@ -280,7 +280,7 @@ impl Ingest {
 
     fn audit(&self, collection: &str, outcome: &str) {
         let (who, address) = (self.context.caller.name.as_deref(), self.connection.as_ref().map(|info| info.address));
-        drop(AuditEvent { who, address, rpc: "IngestImages", collection, outcome });
+        drop(AuditEvent { who, address, rpc: "IngestImages", is_read: false, collection, outcome });
     }
 
     /// A stream may last for days, longer than its caller's credentials.

@@ -12,7 +12,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
-use super::{filter, pages, validate};
+use super::{filter, pages, unknown_attributes, validate};
 use crate::access::Scope;
 use crate::cluster_map::Collection;
 use crate::context::Context;
@@ -35,7 +35,7 @@ pub(super) async fn list_images(
     request: Arc<pb::ListImagesRequest>,
 ) -> Result<pb::ListImagesResponse, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
-    filter::check("filter", request.filter.as_ref())?;
+    let filter = filter::read("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
         validate::image_id("id_prefix", &request.id_prefix)?;
     }
@@ -46,12 +46,12 @@ pub(super) async fn list_images(
         Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
         _ => {}
     }
-    let (token, list) = (pages::read_token("ListImages", &request.page_token)?, hash_of_list(&request));
+    let (token, list) = (pages::read_token(&request.page_token)?, hash_of_list(&request));
     // A token is the hash, the collection's uid, and the last sort key.
     let (collection, after) = match token.strip_prefix(&list).and_then(<[u8]>::split_first_chunk) {
         None if token.is_empty() => (collection, Bytes::new()),
         None => {
-            let problem = "is not one that ListImages returned for the same collection, filter, prefix and order";
+            let problem = "is not from an earlier page with the same collection, filter, prefix and order";
             return Err(ApiError::field("page_token", problem));
         }
         Some((uid, after)) => {
@@ -61,7 +61,7 @@ pub(super) async fn list_images(
     };
     let count = pages::size(request.page_size)?;
     let request = node::ListGroupRequest {
-        filter: request.filter.clone(),
+        filter,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
         count: count as u32,
@@ -70,12 +70,14 @@ pub(super) async fn list_images(
         include_thumbnail: request.include_thumbnail,
         ..Default::default()
     };
-    let found = GroupReader { context: &context, collection: &collection, freshness: &freshness }.all(&request, false);
-    let found = found.await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let found = reader.all(&request, false).await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
     let (images, next) = merge_pages(found, count);
     let uid = collection.entry.uid.to_be_bytes();
     let next_page_token = next.map(|next| pages::write_token(&[&list, &uid[..], &next].concat())).unwrap_or_default();
-    Ok(pb::ListImagesResponse { images, next_page_token })
+    let unmet = request.filter.as_ref().filter(|_| images.is_empty() && next_page_token.is_empty());
+    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    Ok(pb::ListImagesResponse { images, next_page_token, unknown_attributes })
 }
 
 /// A short hash of the collection's name, filter, prefix and order: a page token is valid only for the same list.
@@ -114,7 +116,7 @@ pub(super) async fn count_images(
     request: Arc<pb::CountImagesRequest>,
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
-    filter::check("filter", request.filter.as_ref())?;
+    let filter = filter::read("filter", request.filter.as_ref())?;
     let counted = request.attributes.len();
     validate::at_most("attributes", ["has", "entries"], counted, "counted attributes", MAX_COUNTED)?;
     let mut attributes = request.attributes.iter().enumerate();
@@ -128,7 +130,9 @@ pub(super) async fn count_images(
         }
     };
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    count(reader, request.filter.as_ref(), &request.attributes, most).await
+    let counts = count(reader, filter.as_ref(), &request.attributes, most).await?;
+    let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
+    Ok(pb::CountImagesResponse { unknown_attributes: unknown_attributes::find(reader, unmet.as_slice()).await, ..counts })
 }
 
 /// Counts the images that satisfy a filter, and how many of them have each value of some attributes.
@@ -149,6 +153,7 @@ pub(super) async fn count(
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
         attributes: attributes.iter().enumerate().map(of).collect(),
+        unknown_attributes: Vec::new(),
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod aliases;
 mod backup;
+mod calls;
 mod cluster;
 mod collections;
 mod delete;
@@ -20,21 +21,24 @@ mod propose;
 mod put;
 mod request_id;
 mod search;
-mod service;
 mod status;
+mod table;
 mod target;
 pub(crate) mod transport_errors;
+mod unary;
+mod unknown_attributes;
 mod validate;
 
 use std::sync::Arc;
 
 use tonic::{Response, Status};
 
+pub(crate) use self::calls::CALLS;
 use self::request_id::request_id_or_new;
 use crate::context::Coordinator;
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
-/// Implements every service of the public API.
+/// The state that all calls share.
 #[derive(Debug, Clone)]
 pub(crate) struct Api(pub(crate) Arc<Coordinator>);

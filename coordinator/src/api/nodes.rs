@@ -152,11 +152,11 @@ pub(super) async fn list_moves(
     request: pb::ListMovesRequest,
 ) -> Result<pb::ListMovesResponse, ApiError> {
     let size = pages::size(request.page_size)?;
-    let token = pages::read_token("ListMoves", &request.page_token)?;
+    let token = pages::read_token(&request.page_token)?;
     let after: Option<GroupId> = match std::str::from_utf8(&token).map(str::parse) {
         _ if token.is_empty() => None,
         Ok(Ok(group)) => Some(group),
-        _ => return Err(ApiError::field("page_token", "is not one that ListMoves returned")),
+        _ => return Err(ApiError::field("page_token", "is not from an earlier page of this list")),
     };
     let map = context.cluster().fresh_map(context.deadline).await?;
     let answers = status::ask_nodes(context.cluster(), &map).await;

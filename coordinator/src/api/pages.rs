@@ -24,8 +24,8 @@ pub(crate) fn write_token(last: &[u8]) -> String {
     last.iter().fold(TOKEN_PREFIX.to_owned(), |token, byte| format!("{token}{byte:02x}"))
 }
 
-/// The entry after which the page begins; empty for the first page. `list` is the call that made the token.
-pub(crate) fn read_token(list: &str, token: &str) -> Result<Vec<u8>, ApiError> {
+/// The entry after which the page begins; empty for the first page.
+pub(crate) fn read_token(token: &str) -> Result<Vec<u8>, ApiError> {
     validate::token("page_token", token)?;
     if token.is_empty() {
         return Ok(Vec::new());
@@ -35,7 +35,7 @@ pub(crate) fn read_token(list: &str, token: &str) -> Result<Vec<u8>, ApiError> {
     let digits = |pair: &[u8; 2]| Some(digit(pair[0])? << 4 | digit(pair[1])?);
     let last = bytes.0.iter().map(digits).collect::<Option<Vec<u8>>>();
     last.filter(|last| !last.is_empty() && bytes.1.is_empty())
-        .ok_or_else(|| ApiError::field("page_token", format!("is not one that {list} returned")))
+        .ok_or_else(|| ApiError::field("page_token", "is not from an earlier page of this list"))
 }
 
 #[cfg(test)]
@@ -47,12 +47,12 @@ mod tests {
         #[test]
         fn page_tokens_round_trip(last in prop::collection::vec(any::<u8>(), 1..64)) {
             let token = write_token(&last);
-            prop_assert_eq!(read_token("L", &token).unwrap(), last);
+            prop_assert_eq!(read_token(&token).unwrap(), last);
         }
 
         #[test]
         fn odd_tokens_are_refused_without_a_panic(token in "\\PC{0,20}") {
-            if let Ok(name) = read_token("L", &token) {
+            if let Ok(name) = read_token(&token) {
                 prop_assert!(token.is_empty() || write_token(&name).eq_ignore_ascii_case(&token));
             }
         }
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn damaged_tokens_are_refused() {
         for bad in ["x", "c1.", "c1.6", "c1.zz", "c2.61", "c1.+1"] {
-            assert!(read_token("L", bad).is_err(), "{bad}");
+            assert!(read_token(bad).is_err(), "{bad}");
         }
     }
 

@@ -11,7 +11,7 @@ use omma_proto::v1 as pb;
 use prost::Message;
 
 use super::target::TargetResolver;
-use super::{filter, validate};
+use super::{filter, unknown_attributes, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
@@ -85,15 +85,33 @@ async fn search(
         return Err(error.clone());
     }
     let ready: Vec<_> = prepared.iter().flatten().cloned().collect();
-    let found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
+    let mut found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
+    if found.iter().any(|response| response.hits.is_empty()) {
+        Box::pin(explain_empty(reader, &ready, &mut found)).await;
+    }
     let mut found = found.into_iter();
     Ok(prepared.into_iter().map(|prepared| prepared.map(|_| found.next().unwrap_or_default())).collect())
+}
+
+/// Names the unknown attributes in the filters of those queries for which all groups have found nothing.
+async fn explain_empty(reader: GroupReader<'_>, queries: &[EncodedQuery], found: &mut [pb::SearchResponse]) {
+    let mut unmet = Vec::new();
+    for (query, response) in queries.iter().zip(found) {
+        let is_empty = response.hits.is_empty() && response.coverage.as_ref().is_some_and(|c| c.failures.is_empty());
+        unmet.extend(query.filter.as_ref().filter(|_| is_empty).zip(Some(response)));
+    }
+    let filters: Vec<_> = unmet.iter().map(|(filter, _)| *filter).collect();
+    let unknown = unknown_attributes::find(reader, &filters).await;
+    for (filter, response) in unmet {
+        let needed = filter::attributes(filter, false);
+        response.unknown_attributes = unknown.iter().filter(|name| needed.contains(name.as_str())).cloned().collect();
+    }
 }
 
 /// Checks a query and finds its embedding.
 async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Result<EncodedQuery, ApiError> {
     let limits = &reader.context.coordinator.limits;
-    filter::check(&format!("{path}.filter"), query.filter.as_ref())?;
+    let filter = filter::read(&format!("{path}.filter"), query.filter.as_ref())?;
     let k = validate::k(&format!("{path}.k"), query.k, limits)?;
     let min_score = validate::min_score(&format!("{path}.min_score"), query.min_score)?;
     let min_relevance = validate::min_relevance(&format!("{path}.min_relevance"), query.min_relevance)?;
@@ -104,7 +122,7 @@ async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Res
     let relevant = min_relevance
         .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
     let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
-    Ok(EncodedQuery { k, min_score, accuracy, by, filter: query.filter, ..encoded })
+    Ok(EncodedQuery { k, min_score, accuracy, by, filter, ..encoded })
 }
 
 fn not_calibrated(path: &str) -> ApiError {
@@ -172,8 +190,11 @@ mod tests {
     /// when it starts.
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
-        let api = crate::api::Api(super::super::fuzzing::coordinator());
-        let search = api.unary_in_collection("Search", tonic::Request::new(pb::SearchRequest::default()), search_one);
+        use super::super::{fuzzing, unary};
+        let (api, rpc) = (crate::api::Api(fuzzing::coordinator()), unary::Rpc { name: "Search", is_read: true });
+        let scope: unary::ScopeOf<pb::SearchRequest> = |_| crate::access::Scope::Cluster;
+        let handler = |context, message| unary::in_collection(context, message, scope, search_one);
+        let search = unary::serve(api, rpc, tonic::Request::new(pb::SearchRequest::default()), scope, handler);
         assert!(size_of_val(&search) < 4 << 10, "{} bytes", size_of_val(&search));
     }
 }

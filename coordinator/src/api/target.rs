@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryFutureExt};
-use omma_client::filter::{all_of, not};
+use omma_common::filter::{all_of, not};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
 use omma_common::models::SENTENCES_ADVICE;

@@ -35,7 +35,7 @@ pub(crate) fn explain(response: Response<Body>, most: usize) -> Response<Body> {
 
 fn too_large(most: usize) -> ApiError {
     let message =
-        format!("the message is larger than {most} bytes: send fewer images at once, or stream them with IngestImages");
+        format!("the message is larger than {most} bytes: send fewer images at once, or ingest them as a stream");
     ApiError::new(Reason::MessageTooLarge, message).with_limit("max-message-bytes", most)
 }
 

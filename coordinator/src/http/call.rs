@@ -157,7 +157,7 @@ impl Call {
         // A message that is sent later is a stream of one message.
         let codec = ProstCodec::<Req, Res>::default();
         let answer = client_of(services).client_streaming(request, PathAndQuery::from_static(rpc), codec).await;
-        // The server only noticed that the message was missing.
+        // Prefer the body's error: gRPC saw only an empty stream.
         match problem.lock().take() {
             Some(error) => Err(error.into()),
             None => Ok(answer?.into_inner()),

@@ -3,29 +3,40 @@
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use omma_common::error::{ApiError, Reason};
-use omma_common::rpc::code_name;
 use omma_proto::RpcStatus;
-use serde_json::{Value, json};
+use omma_proto::json::Failure;
+use prost::Message;
+use schemars::JsonSchema;
+use serde::Serialize;
 use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, RpcStatusExt, StatusExt};
+use tonic_types::RpcStatusExt;
 
 use super::response::json_response;
-use super::rest_names::with_rest_names;
+
+/// The answer to a request that has failed.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct Error {
+    pub(super) error: Failure,
+}
 
 /// An error of the REST API.
 #[derive(Debug)]
 pub(super) struct RestError {
-    code: Code,
-    message: String,
-    details: Box<ErrorDetails>,
+    rpc_status: RpcStatus,
     /// Replaces the HTTP status that belongs to the code.
     status: Option<StatusCode>,
 }
 
+impl From<RpcStatus> for RestError {
+    fn from(rpc_status: RpcStatus) -> Self {
+        Self { rpc_status, status: None }
+    }
+}
+
 impl From<Status> for RestError {
     fn from(status: Status) -> Self {
-        let details = Box::new(status.get_error_details());
-        Self { code: status.code(), message: status.message().to_owned(), details, status: None }
+        let details = RpcStatus::decode(status.details()).unwrap_or_default().details;
+        RpcStatus { code: status.code().into(), message: status.message().to_owned(), details }.into()
     }
 }
 
@@ -35,54 +46,34 @@ impl From<ApiError> for RestError {
     }
 }
 
-impl From<&RpcStatus> for RestError {
-    fn from(status: &RpcStatus) -> Self {
-        let (code, details) = (Code::from_i32(status.code), Box::new(status.get_error_details()));
-        Self { code, message: status.message.clone(), details, status: None }
-    }
+pub(super) fn not_found(message: &str) -> Response<Body> {
+    RestError::http(StatusCode::NOT_FOUND, Code::NotFound, message).answer("")
 }
 
 impl RestError {
     /// An error with an HTTP status that has no gRPC code.
     pub(super) fn http(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), details: Box::default(), status: Some(status) }
+        Self { status: Some(status), ..Status::new(code, message).into() }
     }
 
-    fn reason(&self) -> &str {
-        self.details.error_info().map_or("", |info| info.reason.as_str())
+    /// The error in its JSON form. The prefix `within` is removed from the paths of fields.
+    pub(super) fn failure(&self, within: &str) -> Failure {
+        Failure::from(&self.rpc_status).within(within)
     }
 
-    fn status(&self) -> StatusCode {
-        let too_large = [Reason::MessageTooLarge, Reason::PictureTooLarge].map(Reason::name);
-        if too_large.contains(&self.reason()) {
-            return StatusCode::PAYLOAD_TOO_LARGE;
-        }
-        self.status.unwrap_or_else(|| status_of(self.code))
-    }
-
-    /// The value of `error` in the answer, in the words of REST. The prefix `within` is removed from field names.
-    pub(super) fn to_json(&self, within: &str) -> Value {
-        let fields = self.details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
-        let say = |text: &str| with_rest_names(text.strip_prefix(within).unwrap_or(text));
-        let fields = fields.map(|v| json!({ "field": say(&v.field), "description": with_rest_names(&v.description) }));
-        json!({
-            "code": code_name(self.code),
-            "reason": self.reason(),
-            "message": say(&self.message),
-            "fields": fields.collect::<Vec<_>>(),
-        })
-    }
-
-    /// The error as an HTTP answer. For `within` see [`RestError::to_json`].
+    /// The error as an HTTP answer. For `within` see [`RestError::failure`].
     pub(super) fn answer(&self, within: &str) -> Response<Body> {
-        let mut response = json_response(&json!({ "error": self.to_json(within) }));
-        *response.status_mut() = self.status();
-        if let Some(delay) = self.details.retry_info().and_then(|retry| retry.retry_delay) {
+        let (error, code) = (self.failure(within), Code::from(self.rpc_status.code));
+        let is_too_large = [Reason::MessageTooLarge, Reason::PictureTooLarge].map(Reason::name).contains(&&*error.reason);
+        let mut response = json_response(&Error { error });
+        *response.status_mut() =
+            if is_too_large { StatusCode::PAYLOAD_TOO_LARGE } else { self.status.unwrap_or_else(|| status_of(code)) };
+        if let Some(delay) = self.rpc_status.get_details_retry_info().and_then(|retry| retry.retry_delay) {
             // The header only takes whole seconds.
             let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if self.code == Code::Unauthenticated {
+        if code == Code::Unauthenticated {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response

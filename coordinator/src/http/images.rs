@@ -1,4 +1,4 @@
-//! The routes of images: put, get, thumbnail, delete.
+//! The routes of images that are no plain RPCs: they take files, headers or an order.
 
 use std::collections::BTreeMap;
 
@@ -6,35 +6,39 @@ use axum::http::header;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use omma_client::attributes::strings;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_ATTRIBUTES, MAX_IDS, MAX_PUT_IMAGES};
-use omma_proto::v1 as pb;
+use omma_common::limits::MAX_PUT_IMAGES;
+use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::new_image::Content;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use omma_proto::{json, v1 as pb};
+use schemars::{JsonSchema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
 
-use super::attributes::{self, Attribute};
-use super::bounded;
 use super::call::Call;
 use super::conditions;
+use super::endpoint::{BodyKind, Endpoint};
 use super::failure::RestError;
 use super::form::Form;
-use super::request::RestRequest;
-use super::response::{Answer, cached_response, json_response, write_response};
-use super::routes::COMMON_PARAMETERS;
-use crate::json::hex;
+use super::request::{COMMON_PARAMETERS, RestRequest};
+use super::response::{Answer, cached_response, json_response};
 
-#[derive(Debug, Default, Deserialize)]
+/// An image to store: a picture, or an embedding that was computed elsewhere.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct NewImage {
+    /// 1 to 256 bytes without control characters. Not needed if the path has it.
     id: String,
+    #[schemars(with = "json::Base64")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
-    #[serde(deserialize_with = "bounded::map::<_, _, MAX_ATTRIBUTES>")]
-    attributes: BTreeMap<String, Attribute>,
+    /// They replace all previous ones.
+    #[serde(deserialize_with = "json::attributes")]
+    attributes: BTreeMap<String, pb::AttributeValue>,
+    /// Encodes the picture even if the same one is stored under this id.
     reencode: bool,
+    /// Stores the image only if the stored one has this etag.
     if_match: Option<String>,
+    /// Stores the image only if there is none with this id.
     if_absent: bool,
 }
 
@@ -53,8 +57,7 @@ impl NewImage {
             (None, None) => None,
             _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
         };
-        let attributes = self.attributes.into_iter().map(|(name, Attribute(value))| (name, value)).collect();
-        let Self { id, reencode, if_match, if_absent, .. } = self;
+        let Self { id, attributes, reencode, if_match, if_absent, .. } = self;
         let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
         Ok(pb::NewImage { id, content, attributes, reencode, if_match: if_match.unwrap_or_default(), if_absent })
     }
@@ -65,7 +68,12 @@ fn picture(id: &str, data: Bytes) -> pb::NewImage {
 }
 
 #[derive(Debug, Deserialize)]
-struct Attributes(#[serde(deserialize_with = "bounded::map::<_, _, MAX_ATTRIBUTES>")] BTreeMap<String, Attribute>);
+struct Attributes(#[serde(deserialize_with = "json::attributes")] BTreeMap<String, pb::AttributeValue>);
+
+/// An attribute from a query string: JSON or a time if it can be read so, otherwise a text.
+fn attribute(text: &str) -> pb::AttributeValue {
+    serde_json::from_str(text).unwrap_or_else(|_| parse_timestamp(text).map_or_else(|| string(text), timestamp))
+}
 
 /// Adds attributes that the image does not have yet. A name that is given several times has a list of texts. An object
 /// that is called `attributes` has several of them, as in JSON.
@@ -85,13 +93,13 @@ fn add_attributes<'a>(
         }
         let Attributes(several) = serde_json::from_str(text)
             .map_err(|e| ApiError::field(name, format!("is not valid JSON for attributes: {e}")))?;
-        for (name, Attribute(value)) in several {
+        for (name, value) in several {
             image.attributes.entry(name).or_insert(value);
         }
     }
     for (name, texts) in given {
         let value = match texts.as_slice() {
-            [text] => attributes::from_text(text),
+            [text] => attribute(text),
             several => strings(several.iter().copied()),
         };
         image.attributes.entry(name.to_owned()).or_insert(value);
@@ -128,177 +136,135 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     images.collect()
 }
 
-/// `{"id", "effect"}`.
-fn effect(result: &pb::PutResult) -> Value {
-    let effect = result.effect().as_str_name().trim_start_matches("PUT_EFFECT_").to_lowercase();
-    json!({ "id": result.id, "effect": effect })
+#[derive(Serialize, JsonSchema)]
+struct PutImageResponse {
+    #[serde(flatten)]
+    result: pb::PutResult,
+    session_token: Option<pb::SessionToken>,
 }
 
-fn error(result: &pb::PutResult) -> Option<RestError> {
-    result.error.as_ref().filter(|error| error.code != 0).map(RestError::from)
+pub(crate) fn put() -> Endpoint {
+    let endpoint = Endpoint::new::<PutImageResponse>("PutImage", |call| Box::pin(serve_put(call)));
+    Endpoint { takes_attributes: true, body: BodyKind::Picture(SchemaGenerator::subschema_for::<NewImage>), ..endpoint }
 }
 
-/// `{"id", "effect"}` or `{"id", "error"}`. The prefix `within` is removed from the names of fields.
-pub(super) fn result(result: &pb::PutResult, within: &str) -> Value {
-    match error(result) {
-        Some(failure) => json!({ "id": result.id, "error": failure.to_json(within) }),
-        None => effect(result),
-    }
+async fn serve_put(call: Call) -> Answer {
+    let make = |request: &RestRequest| Ok(pb::PutImagesRequest { images: vec![one(request)?], ..request.parameters()? });
+    let stored = call.call_rpc(make).await.and_then(|pb::PutImagesResponse { mut results, session_token }| {
+        let result = results.pop().ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
+        match result.error {
+            Some(error) => Err(RestError::from(error)),
+            None => Ok(PutImageResponse { result, session_token }),
+        }
+    });
+    Ok(stored.map_or_else(|failure| failure.answer("images[0]."), |stored| json_response(&stored)))
 }
 
-pub(super) async fn put(call: Call) -> Answer {
-    let make = |rest_request: &RestRequest| {
-        let images = vec![one(rest_request)?];
-        Ok(pb::PutImagesRequest {
-            collection: rest_request.collection(),
-            images,
-            request_id: rest_request.request_id(),
-        })
-    };
-    const ONLY: &str = "images[0].";
-    let answer: pb::PutImagesResponse = match call.call_rpc(make).await {
-        Err(failure) => return Ok(failure.answer(ONLY)),
-        Ok(answer) => answer,
-    };
-    let result = answer.results.first().ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
-    match error(result) {
-        Some(failure) => Ok(failure.answer(ONLY)),
-        None => Ok(write_response(&effect(result), answer.session_token.as_ref())),
-    }
-}
-
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct NewImages {
-    #[serde(deserialize_with = "bounded::list::<_, _, MAX_PUT_IMAGES>")]
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_PUT_IMAGES>")]
     images: Vec<NewImage>,
 }
 
-pub(super) async fn put_many(call: Call) -> Answer {
-    let make = |rest_request: &RestRequest| {
-        let images = match &rest_request.form {
+pub(crate) fn put_many() -> Endpoint {
+    let endpoint = Endpoint::new::<pb::PutImagesResponse>("", |call| Box::pin(serve_put_many(call)));
+    Endpoint { body: BodyKind::Pictures(SchemaGenerator::subschema_for::<NewImages>), ..endpoint }
+}
+
+async fn serve_put_many(call: Call) -> Answer {
+    let make = |request: &RestRequest| {
+        let images = match &request.form {
             Some(form) => of_form(form)?,
             None => {
-                let NewImages { images } = rest_request.json()?;
-                let images = images.into_iter().enumerate();
+                let images = request.json::<NewImages>()?.images.into_iter().enumerate();
                 images.map(|(i, image)| image.message(&format!("images[{i}]."))).collect::<Result<_, _>>()?
             }
         };
-        Ok(pb::PutImagesRequest {
-            collection: rest_request.collection(),
-            images,
-            request_id: rest_request.request_id(),
-        })
+        Ok(pb::PutImagesRequest { images, ..request.parameters()? })
     };
-    let answer: pb::PutImagesResponse = call.call_rpc(make).await?;
-    let results: Vec<_> = answer.results.iter().map(|one| result(one, "")).collect();
-    Ok(write_response(&json!({ "results": results }), answer.session_token.as_ref()))
+    Ok(json_response(&call.call_rpc::<_, pb::PutImagesResponse>(make).await?))
 }
 
-pub(super) fn image(image: &pb::Image) -> Value {
-    let attributes = attributes::to_json(&image.attributes);
-    let mut value = json!({ "id": image.id, "attributes": attributes, "content_digest": hex(&image.content_digest) });
-    value["etag"] = json!(image.etag);
-    if let Some(embedding) = &image.embedding {
-        value["embedding"] = json!(embedding.values);
-    }
-    if !image.thumbnail.is_empty() {
-        value["thumbnail"] = json!(BASE64.encode(&image.thumbnail));
-    }
-    if let Some(time) = &image.create_time {
-        value["create_time"] = json!(time.to_string());
-    }
-    value
+pub(crate) fn thumbnail() -> Endpoint {
+    Endpoint { answer: None, ..Endpoint::new::<()>("GetThumbnail", |call| Box::pin(serve_thumbnail(call))) }
 }
 
-fn wanted(rest_request: &RestRequest) -> Result<pb::GetImageRequest, ApiError> {
-    Ok(pb::GetImageRequest {
-        collection: rest_request.collection(),
-        id: rest_request.id(),
-        include_embedding: rest_request.parsed("embedding")?.unwrap_or(false),
-        consistency: rest_request.consistency()?,
-        session_tokens: rest_request.session_tokens()?,
-        ..Default::default()
-    })
-}
-
-pub(super) async fn get(call: Call) -> Answer {
-    let answer: pb::GetImageResponse = call.call_rpc(wanted).await?;
-    Ok(json_response(&image(&answer.image.unwrap_or_default())))
-}
-
-pub(super) async fn thumbnail(call: Call) -> Answer {
+async fn serve_thumbnail(call: Call) -> Answer {
     let known = call.rest_request.headers.get(header::IF_NONE_MATCH).cloned();
-    let make =
-        |rest_request: &RestRequest| Ok(pb::GetImageRequest { include_thumbnail: true, ..wanted(rest_request)? });
-    let answer: pb::GetImageResponse = call.call_rpc(make).await?;
-    let image = answer.image.unwrap_or_default();
+    let make = |request: &RestRequest| Ok(pb::GetImageRequest { include_thumbnail: true, ..request.parameters()? });
+    let image = call.call_rpc::<_, pb::GetImageResponse>(make).await?.image.unwrap_or_default();
     if image.thumbnail.is_empty() {
         return Err(ApiError::new(Reason::ImageNotFound, "the image has no thumbnail").into());
     }
     Ok(cached_response(Bytes::from(image.thumbnail), "image/jpeg", known.as_ref()))
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Ids {
-    #[serde(deserialize_with = "bounded::list::<_, _, MAX_IDS>")]
-    ids: Vec<String>,
-    #[serde(default)]
-    embedding: bool,
-    #[serde(default)]
-    thumbnail: bool,
+pub(crate) fn delete() -> Endpoint {
+    Endpoint::new::<pb::DeleteImagesResponse>("DeleteImage", |call| Box::pin(serve_delete(call)))
 }
 
-pub(super) async fn get_many(call: Call) -> Answer {
-    let make = |rest_request: &RestRequest| {
-        let Ids { ids, embedding, thumbnail } = rest_request.json()?;
-        Ok(pb::BatchGetImagesRequest {
-            collection: rest_request.collection(),
-            ids,
-            include_embedding: embedding,
-            include_thumbnail: thumbnail,
-            consistency: rest_request.consistency()?,
-            session_tokens: rest_request.session_tokens()?,
-        })
-    };
-    let answer: pb::BatchGetImagesResponse = call.call_rpc(make).await?;
-    Ok(json_response(&json!({ "images": answer.images.iter().map(image).collect::<Vec<_>>() })))
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Deleted {
-    #[serde(deserialize_with = "bounded::list::<_, _, MAX_IDS>")]
-    ids: Vec<String>,
-    #[serde(default, deserialize_with = "bounded::map::<_, _, MAX_IDS>")]
-    if_match: BTreeMap<String, String>,
-}
-
-impl Deleted {
-    fn message(self, rest_request: &RestRequest) -> pb::DeleteImagesRequest {
-        let (Self { ids, if_match }, request_id) = (self, rest_request.request_id());
-        pb::DeleteImagesRequest { collection: rest_request.collection(), ids, if_match, collection_uid: 0, request_id }
-    }
-}
-
-fn deleted(answer: &pb::DeleteImagesResponse) -> Answer {
-    Ok(write_response(&json!({ "deleted_count": answer.deleted_count }), answer.session_token.as_ref()))
-}
-
-pub(super) async fn delete(call: Call) -> Answer {
+async fn serve_delete(call: Call) -> Answer {
     let is_conditional = call.rest_request.headers.contains_key(header::IF_MATCH);
-    let make = |rest_request: &RestRequest| {
-        let if_match = conditions::if_match(&rest_request.headers)?.map(|etag| (rest_request.id(), etag));
-        Ok(Deleted { ids: vec![rest_request.id()], if_match: if_match.into_iter().collect() }.message(rest_request))
+    let make = |request: &RestRequest| {
+        let if_match = conditions::if_match(&request.headers)?.map(|etag| (request.id(), etag)).into_iter().collect();
+        Ok(pb::DeleteImagesRequest { ids: vec![request.id()], if_match, ..request.parameters()? })
     };
     let answer: pb::DeleteImagesResponse = call.call_rpc(make).await?;
     if is_conditional && answer.deleted_count == 0 {
         return Err(ApiError::new(Reason::ImageChanged, "another client has changed or deleted the image").into());
     }
-    deleted(&answer)
+    Ok(json_response(&answer))
 }
 
-pub(super) async fn delete_many(call: Call) -> Answer {
-    deleted(&call.call_rpc(|rest_request| Ok(rest_request.json::<Deleted>()?.message(rest_request))).await?)
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+struct Order {
+    /// Orders by the time when images were first stored.
+    order: Option<Age>,
+    /// Orders by an attribute, a number or a time; with `-` before its name, from the greatest.
+    order_by: Option<String>,
+}
+
+#[derive(PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum Age {
+    Newest,
+    Oldest,
+}
+
+pub(crate) fn list() -> Endpoint {
+    let endpoint = Endpoint::new::<pb::ListImagesResponse>("", |call| Box::pin(serve_list(call)));
+    Endpoint { takes_fields: true, more_parameters: Some(Order::json_schema), ..endpoint }
+}
+
+async fn serve_list(call: Call) -> Answer {
+    let make = |request: &RestRequest| {
+        let order = match request.parameters()? {
+            Order { order: None, order_by: None } => None,
+            Order { order: Some(age), order_by: None } => {
+                Some(pb::ImageOrder { attribute: String::new(), descending: age == Age::Newest, by_create_time: true })
+            }
+            Order { order: None, order_by: Some(text) } => {
+                let (name, descending) = text.strip_prefix('-').map_or((&*text, false), |name| (name, true));
+                Some(pb::ImageOrder { attribute: name.to_owned(), descending, by_create_time: false })
+            }
+            _ => return Err(ApiError::field("order", "cannot be combined with order_by")),
+        };
+        Ok(pb::ListImagesRequest { order, ..request.parameters()? })
+    };
+    Ok(json_response(&call.call_rpc::<_, pb::ListImagesResponse>(make).await?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parameter_is_a_text_unless_it_is_json_or_a_time() {
+        for text in ["red", "007", "null", "", "1 2"] {
+            assert_eq!(attribute(text), string(text));
+        }
+        assert_eq!([attribute("\"5\""), attribute("[\"a\"]")], [string("5"), strings(["a"])]);
+    }
 }

@@ -4,23 +4,24 @@
 use axum::body::Body;
 use axum::http::header;
 use axum::response::IntoResponse;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::BytesMut;
 use futures::{StreamExt, stream};
 use omma_common::error::ApiError;
 use omma_common::fair::QuotaGuard;
 use omma_common::ids::check_request_id;
 use omma_common::serve::ConnectInfo;
+use omma_proto::json::Failure;
 use omma_proto::v1 as pb;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use schemars::{JsonSchema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::call::{Call, Gateway, next_piece};
+use super::endpoint::{BodyKind, Endpoint};
 use super::failure::RestError;
-use super::images::{NewImage, result};
+use super::images::NewImage;
 use super::response::Answer;
 
 /// The lines of a body, each with its number.
@@ -34,11 +35,39 @@ struct Lines {
     memory: Option<QuotaGuard>,
     number: u64,
     ended: bool,
-    collection: String,
-    /// The header `Idempotency-Key`; may be empty.
-    key: String,
+    /// What all lines have in common. The request id is the header `Idempotency-Key`.
+    common: pb::IngestImagesRequest,
     /// For the errors of lines that are no images.
-    errors: mpsc::Sender<Value>,
+    errors: mpsc::Sender<IngestResult>,
+}
+
+/// The answer to one line. Without `line`, the whole stream has failed.
+#[derive(Default, Serialize, JsonSchema)]
+struct IngestResult {
+    /// The number of the line, from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    effect: Option<pb::PutEffect>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<Failure>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session_token: Option<pb::SessionToken>,
+}
+
+impl IngestResult {
+    fn failed(error: impl Into<RestError>) -> Self {
+        Self { error: Some(error.into().failure("image.")), ..Self::default() }
+    }
+
+    fn of(answer: pb::IngestImagesResponse) -> Self {
+        let result = answer.result.unwrap_or_default();
+        let stored = Self { effect: Some(result.effect()), ..Self::default() };
+        let outcome = result.error.map_or(stored, Self::failed);
+        Self { line: Some(answer.sequence), id: Some(result.id), session_token: answer.session_token, ..outcome }
+    }
 }
 
 /// What is known of a line that is no image.
@@ -85,7 +114,7 @@ impl Lines {
             let line = match self.next_line().await {
                 Ok(line) => line?,
                 Err(error) => {
-                    let _ = self.errors.send(json!({ "error": RestError::from(error).to_json("") })).await;
+                    let _ = self.errors.send(IngestResult::failed(error)).await;
                     return None;
                 }
             };
@@ -94,20 +123,15 @@ impl Lines {
                 .and_then(|image| image.message(""));
             let error = match image {
                 Ok(image) => {
-                    let (collection, sequence) = (self.collection.clone(), self.number);
-                    return Some(pb::IngestImagesRequest {
-                        collection,
-                        sequence,
-                        image: Some(image),
-                        request_id: request_id_of_line(&self.key, sequence),
-                        ..Default::default()
-                    });
+                    let (sequence, image) = (self.number, Some(image));
+                    let request_id = request_id_of_line(&self.common.request_id, sequence);
+                    return Some(pb::IngestImagesRequest { sequence, image, request_id, ..self.common.clone() });
                 }
-                Err(error) => RestError::from(error).to_json(""),
+                Err(error) => IngestResult::failed(error),
             };
             // Fails if nobody reads the answers any more.
             let LineId { id } = serde_json::from_slice(&line).unwrap_or_default();
-            self.errors.send(json!({ "line": self.number, "id": id, "error": error })).await.ok()?;
+            self.errors.send(IngestResult { line: Some(self.number), id: Some(id), ..error }).await.ok()?;
         }
     }
 }
@@ -120,10 +144,15 @@ fn request_id_of_line(key: &str, line: u64) -> String {
     blake3::Hasher::new().update(&line.to_le_bytes()).update(key.as_bytes()).finalize().to_hex()[..32].to_owned()
 }
 
-pub(super) async fn ingest(call: Call) -> Answer {
+pub(crate) fn ingest() -> Endpoint {
+    let endpoint = Endpoint::new::<IngestResult>("", |call| Box::pin(serve(call)));
+    Endpoint { takes_fields: true, body: BodyKind::Lines(SchemaGenerator::subschema_for::<NewImage>), ..endpoint }
+}
+
+async fn serve(call: Call) -> Answer {
     let Call { gateway, rpc, connection, rest_request, body } = call;
-    let key = rest_request.request_id();
-    check_request_id(&key).map_err(|problem| ApiError::field("request_id", problem))?;
+    let common: pb::IngestImagesRequest = rest_request.parameters()?;
+    check_request_id(&common.request_id).map_err(|problem| ApiError::field("request_id", problem))?;
     let (errors, refused) = mpsc::channel(16);
     let lines = Lines {
         gateway: gateway.clone(),
@@ -133,27 +162,14 @@ pub(super) async fn ingest(call: Call) -> Answer {
         memory: None,
         number: 0,
         ended: false,
-        collection: rest_request.collection(),
-        key,
+        common,
         errors,
     };
     let images = stream::unfold(lines, |mut lines| async move { lines.next_image().await.map(|image| (image, lines)) });
     let answers = gateway.stream_rpc(rpc, &rest_request.headers, connection, images).await?;
-    let answers = answers.map(|answer: Result<pb::IngestImagesResponse, _>| match answer {
-        Ok(answer) => line(&answer),
-        Err(status) => json!({ "error": RestError::from(status).to_json("") }),
-    });
-    let lines =
-        stream::select(answers, ReceiverStream::new(refused)).map(|line| Ok::<_, ApiError>(format!("{line}\n")));
+    let answers = answers.map(|answer| answer.map_or_else(IngestResult::failed, IngestResult::of));
+    let lines = stream::select(answers, ReceiverStream::new(refused));
+    let lines = lines.map(|line| Ok::<_, ApiError>(format!("{}\n", json!(line))));
     let headers = [(header::CONTENT_TYPE, "application/x-ndjson"), (header::CACHE_CONTROL, "no-store")];
     Ok((headers, Body::from_stream(lines)).into_response())
-}
-
-fn line(answer: &pb::IngestImagesResponse) -> Value {
-    let mut line = answer.result.as_ref().map_or_else(|| json!({}), |stored| result(stored, "image."));
-    line["line"] = json!(answer.sequence);
-    if let Some(token) = &answer.session_token {
-        line["session_token"] = json!(BASE64.encode(&token.value));
-    }
-    line
 }

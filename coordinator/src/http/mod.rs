@@ -1,36 +1,29 @@
 //! The REST API: JSON over HTTP/1.1 on a port of its own, and the web page that uses it.
 //!
-//! Each route is one RPC ([`routes`]). It passes the same checks as on the gRPC port, with the caller's credentials and
-//! address, and has no rights of its own.
+//! Each route is one RPC; `api/calls.rs` lists them. It passes the same checks as on the gRPC port, with the caller's
+//! credentials and address, and has no rights of its own. Most routes need no code: see [`Endpoint::plain`].
 
-mod aliases;
-mod attributes;
-mod bounded;
 mod call;
-mod cluster;
-mod collections;
+pub(crate) mod cluster;
 mod conditions;
-mod examples;
+mod endpoint;
 mod failure;
 mod form;
 mod id_path;
-mod images;
-mod ingest;
-mod list;
+pub(crate) mod images;
+pub(crate) mod ingest;
 mod openapi;
 mod origin;
 mod page;
 mod request;
 mod response;
-mod rest_names;
-mod routes;
-mod schema;
-mod search;
+mod router;
+pub(crate) mod search;
 mod serve;
 #[cfg(test)]
 mod tests;
-mod unknown_attributes;
 
 pub(crate) use call::Gateway;
+pub(crate) use endpoint::{Endpoint, Route};
 pub(crate) use page::PageConfig;
 pub(crate) use serve::serve;

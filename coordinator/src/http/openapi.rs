@@ -1,32 +1,25 @@
-//! Builds the OpenAPI document from the table of routes, the examples and the comments in the protocol's files.
+//! Builds the OpenAPI document from the routes. schemars makes the schemas from the types that are read and written, whose
+//! descriptions are the comments in the protocol's files.
 
-use std::sync::LazyLock;
-
-use axum::body::Body;
-use axum::http::Response;
+use axum::http::Method;
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
+use schemars::SchemaGenerator;
+use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
-use super::examples::{JPEG, RESULTS};
-use super::response::json_response;
-use super::routes::{BodyKind, COMMON_PARAMETERS, ROUTES, Route};
-use super::schema::{Protocol, schema};
+use super::endpoint::{BodyKind, Route, properties};
+use super::failure::Error;
+use super::request::{COMMON_PARAMETERS, SESSION};
 
-static DOCUMENT: LazyLock<Value> = LazyLock::new(document);
+const JSON: &str = "application/json";
+const LINES: &str = "application/x-ndjson";
 
-pub(super) fn answer() -> Response<Body> {
-    json_response(&DOCUMENT)
-}
-
-fn document() -> Value {
-    let protocol = Protocol::new();
-    let mut paths = json!({});
-    for route in ROUTES {
-        paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &protocol);
+pub(super) fn document(routes: &[Route]) -> Value {
+    let settings = SchemaSettings::draft2020_12().with(|s| s.definitions_path = "/components/schemas".into());
+    let (mut generator, mut paths) = (settings.into_generator(), json!({}));
+    for route in routes {
+        paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut generator);
     }
-    let results = serde_json::from_str::<Value>(RESULTS).unwrap_or_default();
-    let error = schema(results["results"][1].get("error").into_iter(), &Default::default());
-    let error = json!({ "type": "object", "properties": { "error": error } });
     json!({
         "openapi": "3.1.0",
         "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION") },
@@ -34,100 +27,85 @@ fn document() -> Value {
         "paths": paths,
         "components": {
             "securitySchemes": { "key": { "type": "http", "scheme": "bearer" } },
-            "schemas": { "Error": error },
+            "schemas": generator.take_definitions(true),
         },
     })
 }
 
-fn operation(route: &Route, protocol: &Protocol) -> Value {
-    let (description, request, answer) = protocol.rpc(route.rpc).unwrap_or_default();
-    let names = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
-    let parameter = |name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } });
-    let asked = route.parameters.unwrap_or_default().iter().chain(&COMMON_PARAMETERS);
-    let asked = asked.map(|name| json!({ "name": name, "in": "query", "schema": { "type": parameter_type(name) } }));
-    let key = json!({ "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "maxLength": MAX_REQUEST_ID_BYTES } });
-    let key = protocol.fields(request).contains_key("request_id").then_some(key);
+fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
+    let endpoint = &route.endpoint;
+    let answer = match (endpoint.answer.map(|schema| schema(generator)), endpoint.body) {
+        (None, _) => json!({ "image/jpeg": { "schema": file() } }),
+        (Some(schema), BodyKind::Lines(_)) => json!({ LINES: { "schema": schema } }),
+        (Some(schema), _) => json!({ JSON: { "schema": schema } }),
+    };
+    let error = json!({ JSON: { "schema": generator.subschema_for::<Error>() } });
     let mut operation = json!({
-        "operationId": route.name.replace("::", "_"),
-        "description": description,
-        "parameters": names.map(parameter).chain(asked).chain(key).collect::<Vec<_>>(),
+        "operationId": if endpoint.name.is_empty() { route.rpc.rsplit('/').next() } else { Some(endpoint.name) },
+        "description": route.description,
+        "parameters": parameters(route, generator),
         "responses": {
-            "200": { "description": "Done.", "content": answer_content(route, protocol, answer) },
-            "default": {
-                "description": "Why not.",
-                "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
-            },
+            "200": { "description": "Done.", "content": answer },
+            "default": { "description": "Why not.", "content": error },
         },
     });
-    if route.body_kind != BodyKind::Nothing {
-        operation["requestBody"] = json!({ "content": body_content(route.body_kind, protocol, request) });
+    if let Some(content) = body(route, generator) {
+        operation["requestBody"] = json!({ "content": content });
     }
     operation
 }
 
-/// The JSON type of a parameter of the query string.
-fn parameter_type(name: &str) -> &'static str {
-    match name {
-        "k" | "group_size" | "page_size" | "max_values" => "integer",
-        "min_score" | "min_relevance" | "accuracy" => "number",
-        "attributes" | "embedding" | "allow_partial" => "boolean",
-        _ => "string",
-    }
+fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
+    let (text, fields) = (json!({ "type": "string" }), properties((route.request)(generator)));
+    let in_path = route.path_parameters().map(|name| json!({ "name": name, "in": "path", "required": true, "schema": text }));
+    let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
+        // A parameter is left out, and never null.
+        if let Some(given) = schema.pointer("/anyOf/0").cloned() {
+            schema = given;
+        } else if let Some(given) = schema.pointer("/type/0").cloned() {
+            schema["type"] = given;
+        }
+        schema.as_object_mut().map(|schema| schema.remove("default"));
+        json!({ "name": name, "in": "query", "schema": schema })
+    });
+    let is_one_image = route.path.ends_with("/{id}") && route.method != Method::GET;
+    let headers = [
+        (fields.contains_key("request_id"), "Idempotency-Key", json!({ "type": "string", "maxLength": MAX_REQUEST_ID_BYTES })),
+        (fields.contains_key("session_tokens"), SESSION, text.clone()),
+        (is_one_image, "If-Match", text.clone()),
+        (is_one_image && route.method == Method::PUT, "If-None-Match", json!({ "type": "string", "enum": ["*"] })),
+    ];
+    let in_headers = headers.into_iter().filter(|(is_taken, ..)| *is_taken);
+    let in_headers = in_headers.map(|(_, name, schema)| json!({ "name": name, "in": "header", "schema": schema }));
+    in_path.chain(in_query).chain(in_headers).collect()
 }
 
-/// The JSON that satisfies all of `examples`, the first of which is shown. `message` describes its fields.
-fn described(examples: &[Value], protocol: &Protocol, message: &str) -> Value {
-    json!({ "schema": schema(examples.iter(), &protocol.fields(message)), "example": examples.first() })
-}
-
-fn answer_content(route: &Route, protocol: &Protocol, message: &str) -> Value {
-    if route.example == JPEG {
-        return json!({ "image/jpeg": {} });
-    }
-    let kind = if matches!(route.body_kind, BodyKind::Lines(_)) { "application/x-ndjson" } else { "application/json" };
-    let examples = match serde_json::from_str(route.example) {
-        Ok(Value::Array(all)) => all,
-        one => vec![one.unwrap_or_default()],
-    };
-    json!({ kind: described(&examples, protocol, message) })
-}
-
-fn body_content(kind: BodyKind, protocol: &Protocol, message: &str) -> Value {
-    let json = described(&kind.examples(), protocol, message);
-    let file = json!({ "type": "string", "format": "binary" });
+fn body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {
     let form = |picture: Value| json!({ "schema": { "type": "object", "properties": { "picture": picture } } });
-    match kind {
-        BodyKind::Nothing => json!({}),
-        BodyKind::Json(_) => json!({ "application/json": json }),
-        BodyKind::Lines(_) => json!({ "application/x-ndjson": json }),
-        BodyKind::Picture(_) => {
-            json!({ "image/*": {}, "multipart/form-data": form(file), "application/json": json })
+    Some(match route.endpoint.body {
+        BodyKind::Nothing => return None,
+        BodyKind::Request => {
+            let mut fields = route.fields(generator);
+            fields.retain(|name, _| !COMMON_PARAMETERS.contains(&name.as_str()));
+            if fields.is_empty() {
+                return None;
+            }
+            json!({ JSON: { "schema": { "type": "object", "properties": fields, "additionalProperties": false } } })
         }
-        BodyKind::Pictures(_) => {
-            let files = json!({ "type": "array", "items": file });
-            json!({ "multipart/form-data": form(files), "application/json": json })
-        }
-    }
+        BodyKind::Json(schema) => json!({ JSON: { "schema": schema(generator) } }),
+        BodyKind::Lines(schema) => json!({ LINES: { "schema": schema(generator) } }),
+        BodyKind::Picture(schema) => json!({
+            JSON: { "schema": schema(generator) },
+            "application/octet-stream": { "schema": file() },
+            "multipart/form-data": form(file()),
+        }),
+        BodyKind::Pictures(schema) => json!({
+            JSON: { "schema": schema(generator) },
+            "multipart/form-data": form(json!({ "type": "array", "items": file() })),
+        }),
+    })
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn every_route_is_described_and_documented() {
-        let names: BTreeSet<_> = ROUTES.iter().map(|route| route.name).collect();
-        assert_eq!(names.len(), ROUTES.len(), "two routes have one name");
-        let table = include_str!("../../../docs/rest.md");
-        for route in ROUTES {
-            let operation = &DOCUMENT["paths"][route.path][route.method.as_str().to_lowercase()];
-            assert!(operation["description"].as_str().is_some_and(|said| said.ends_with('.')), "{operation}");
-            let answer = &operation["responses"]["200"]["content"];
-            assert!(route.example == JPEG || answer.to_string().contains(r#""type":"object""#), "{answer}");
-            let row = format!("| `{} {}`", route.method, route.path);
-            assert!(table.contains(&row), "{row} is not in docs/rest.md");
-        }
-    }
+fn file() -> Value {
+    json!({ "type": "string", "format": "binary" })
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::response::cached_response;
-use super::routes::not_found;
+use super::failure::not_found;
 use crate::cluster_map::ClusterMap;
 
 macro_rules! sources {

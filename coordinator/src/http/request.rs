@@ -1,20 +1,20 @@
 //! Reads the path, query string, headers and body of an HTTP request.
 
-use std::collections::HashMap;
-use std::str::FromStr;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_proto::v1::{Consistency, SessionToken};
 use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
 
 use super::form::Form;
 
 /// Header with session tokens in base64: writes return it, and reads accept it.
 pub(super) const SESSION: &str = "omma-session-token";
+/// Parameters that every route allows, even if its RPC has no use for them.
+pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"];
 
 /// An HTTP request of the REST API.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +23,8 @@ pub(super) struct RestRequest {
     pub(super) path: HashMap<String, String>,
     /// The parameters of the query string, decoded and in order.
     pub(super) query: Vec<(String, String)>,
+    /// The parameters that the route knows, with their schemas.
+    pub(super) known: Arc<Map<String, Value>>,
     pub(super) headers: HeaderMap,
     /// Empty until the body is read, and if that is a form.
     pub(super) body: Bytes,
@@ -30,26 +32,50 @@ pub(super) struct RestRequest {
 }
 
 impl RestRequest {
-    /// The collection's name.
-    pub(super) fn collection(&self) -> String {
-        self.path.get("collection").cloned().unwrap_or_default()
-    }
-
     /// The image's id.
     pub(super) fn id(&self) -> String {
         self.path.get("id").cloned().unwrap_or_default()
     }
 
-    /// The value of the query parameter `name`, or of that field of a form, if it is there.
-    pub(super) fn text(&self, name: &str) -> Option<&str> {
-        let fields = self.form.iter().flat_map(|form| &form.texts);
-        self.query.iter().chain(fields).find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    /// The parameters of the query string, and the texts of a form.
+    fn texts(&self) -> impl Iterator<Item = &(String, String)> {
+        self.query.iter().chain(self.form.iter().flat_map(|form| &form.texts))
     }
 
-    /// As [`RestRequest::text`], read as a number or a bool.
-    pub(super) fn parsed<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
-        let parse = |text: &str| text.parse().map_err(|_| ApiError::field(name, format!("cannot be {text:?}")));
-        self.text(name).map(parse).transpose()
+    /// Refuses parameters that the route does not know.
+    pub(super) fn check_names(&self) -> Result<(), ApiError> {
+        let is_known = |name: &str| self.known.contains_key(name) || COMMON_PARAMETERS.contains(&name);
+        let Some((name, _)) = self.texts().find(|(name, _)| !is_known(name)) else { return Ok(()) };
+        let known: Vec<_> = self.known.keys().map(String::as_str).collect();
+        let advice = if known.is_empty() { "it has none".to_owned() } else { format!("it has {}", known.join(", ")) };
+        Err(ApiError::field(name, format!("is not a parameter of this path; {advice}")))
+    }
+
+    /// A `T` with those of its fields that are in the path, among the route's parameters, or in headers.
+    pub(super) fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let mut given = BTreeMap::<&str, Vec<&str>>::new();
+        for (name, text) in self.texts().filter(|(name, _)| self.known.contains_key(name)) {
+            given.entry(name).or_default().push(text);
+        }
+        let mut fields = Map::new();
+        for (name, texts) in given {
+            add::<T>(&mut fields, name, typed(name, &texts, &self.known[name])?)?;
+        }
+        for (name, text) in &self.path {
+            if !add::<T>(&mut fields, name, json!(text))? {
+                add::<T>(&mut fields, "name", json!(text))?;
+            }
+        }
+        // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.
+        let header = |name| self.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
+        let [key, tokens] = ["idempotency-key", SESSION].map(|name| header(name).collect::<Vec<_>>().join(", "));
+        if !key.is_empty() {
+            add::<T>(&mut fields, "request_id", json!(key))?;
+        }
+        if !tokens.is_empty() {
+            add::<T>(&mut fields, "session_tokens", tokens.split(',').map(str::trim).collect())?;
+        }
+        T::deserialize(Value::Object(fields)).map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))
     }
 
     /// Whether there is a JSON body, whatever `curl -d` calls it: no picture begins with a brace.
@@ -69,35 +95,35 @@ impl RestRequest {
         serde_json::from_slice(body)
             .map_err(|e| ApiError::field("body", format!("is not valid JSON for this call: {e}")))
     }
+}
 
-    /// The header `Idempotency-Key`: a retry with the same key has no second effect.
-    pub(super) fn request_id(&self) -> String {
-        // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.
-        let keys = self.headers.get_all("idempotency-key").iter().map(|key| String::from_utf8_lossy(key.as_bytes()));
-        keys.collect::<Vec<_>>().join(", ")
+/// The JSON value of a parameter with this schema.
+fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> {
+    let is = |kind: &str| schema["type"] == kind || schema["type"][0] == kind;
+    match texts {
+        texts if is("array") => Ok(json!(texts)),
+        [text] if is("integer") || is("number") || is("boolean") => {
+            let value = serde_json::from_str(text).ok().filter(|value: &Value| !value.is_null());
+            value.ok_or_else(|| ApiError::field(name, format!("cannot be {text:?}")))
+        }
+        [text] => Ok(json!(text)),
+        _ => Err(repeated(name)),
     }
+}
 
-    /// The consistency level, from `?consistency=`.
-    pub(super) fn consistency(&self) -> Result<i32, ApiError> {
-        let consistency = match self.text("consistency") {
-            None => Consistency::Unspecified,
-            Some("any") => Consistency::Any,
-            Some("session") => Consistency::Session,
-            Some("linearizable") => Consistency::Linearizable,
-            Some(_) => return Err(ApiError::field("consistency", "is any, session or linearizable")),
-        };
-        Ok(consistency.into())
+/// Adds a field if `T` has it, and returns whether it has. All fields of `T` must have a default.
+fn add<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<bool, ApiError> {
+    match T::deserialize(&json!({ name: value })) {
+        Ok(_) => drop(fields.insert(name.to_owned(), value)),
+        // Only the text of serde's error tells this case.
+        Err(error) if error.to_string().starts_with("unknown field") => return Ok(false),
+        Err(error) => return Err(ApiError::field(name, format!("cannot be read: {error}"))),
     }
+    Ok(true)
+}
 
-    /// The session tokens, which a read at `session` must have reached.
-    pub(super) fn session_tokens(&self) -> Result<Vec<SessionToken>, ApiError> {
-        let headers = self.headers.get_all(SESSION).iter().filter_map(|value| value.to_str().ok());
-        let token = |text: &str| {
-            let value = BASE64
-                .decode(text.trim())
-                .map_err(|e| ApiError::field(SESSION, format!("is not valid base64: {e}")))?;
-            Ok(SessionToken { value })
-        };
-        headers.flat_map(|value| value.split(',')).map(token).collect()
-    }
+/// The error for a parameter that has several values.
+pub(super) fn repeated(name: &str) -> ApiError {
+    let advice = if name == "filter" { "join the conditions with \"and\"" } else { "give it once" };
+    ApiError::field(name, format!("is given more than once: {advice}"))
 }

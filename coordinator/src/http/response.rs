@@ -3,11 +3,9 @@
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use omma_proto::v1::SessionToken;
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::json;
 
 use super::failure::RestError;
 use super::request::SESSION;
@@ -15,16 +13,12 @@ use super::request::SESSION;
 /// An answer or an error.
 pub(super) type Answer = Result<Response<Body>, RestError>;
 
-/// A JSON answer.
-pub(super) fn json_response(value: &Value) -> Response<Body> {
+/// A JSON answer. The session token of a write is in a header, too.
+pub(super) fn json_response(answer: &impl Serialize) -> Response<Body> {
+    let value = json!(answer);
     let headers = [(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")];
-    (headers, value.to_string()).into_response()
-}
-
-/// The answer to a write, with the session token for later reads.
-pub(super) fn write_response(value: &Value, token: Option<&SessionToken>) -> Response<Body> {
-    let mut response = json_response(value);
-    if let Some(token) = token.and_then(|token| HeaderValue::from_str(&BASE64.encode(&token.value)).ok()) {
+    let mut response = (headers, value.to_string()).into_response();
+    if let Some(token) = value["session_token"].as_str().and_then(|token| HeaderValue::from_str(token).ok()) {
         response.headers_mut().insert(SESSION, token);
     }
     response

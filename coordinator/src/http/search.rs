@@ -1,58 +1,65 @@
 //! The routes of searches.
 
-use omma_client::{filter, query};
 use omma_common::error::ApiError;
-use omma_common::limits::{MAX_FILTER_BYTES, MAX_QUERIES};
-use omma_proto::v1 as pb;
+use omma_common::limits::MAX_QUERIES;
 use omma_proto::v1::query::Target;
-use prost_types::Duration;
+use omma_proto::{json, v1 as pb};
+use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
-use serde_json::{Value, json};
 
-use super::attributes;
-use super::bounded;
 use super::call::Call;
-use super::failure::RestError;
+use super::endpoint::{BodyKind, Endpoint};
 use super::images::decoded;
-use super::request::RestRequest;
+use super::request::{RestRequest, repeated};
 use super::response::{Answer, json_response};
-use super::routes::{SEARCH, check_parameters, repeated};
-use super::unknown_attributes::UnknownAttributes;
-
-/// Most bytes of a filter's text. Names and values may have [`MAX_FILTER_BYTES`], and there are operators between them.
-const MAX_FILTER_TEXT: usize = 2 * MAX_FILTER_BYTES;
 
 /// Most parts of one query.
 const MAX_PARTS: usize = 16;
 
-/// One query, from JSON or from a query string.
-#[derive(Debug, Default, Deserialize)]
+/// What to search for: one of `picture`, `embedding`, `like`, `text` and `parts`.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Query")]
 struct JsonQuery {
+    #[schemars(with = "json::Base64")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
+    /// The id of a stored image, which is not among the hits.
     like: Option<String>,
+    /// Words that describe the images.
     text: Option<String>,
-    #[serde(deserialize_with = "bounded::list::<_, _, MAX_PARTS>")]
+    /// Up to 16 targets, which are added up by their weights.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_PARTS>")]
     parts: Vec<QueryTermJson>,
+    /// Number of hits: 1 to 1000; 0 means 10.
     k: u32,
-    filter: Option<String>,
+    /// Only finds images whose attributes satisfy it.
+    filter: Option<pb::Filter>,
+    /// Leaves out hits with a lower score: -1 to 1.
     min_score: Option<f32>,
+    /// Leaves out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain.
     min_relevance: Option<f32>,
+    /// How thoroughly to look, as a multiple of what is usual: 0.1 to 100.
     accuracy: Option<f32>,
+    /// An attribute. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
+    /// 1 to 1000; 0 means 1.
     group_size: u32,
+    /// Returns the attributes of the hits.
     attributes: bool,
 }
 
 /// One part of a query with several.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "QueryPart")]
 struct QueryTermJson {
+    #[schemars(with = "json::Base64")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
     like: Option<String>,
     text: Option<String>,
+    /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
     weight: Option<f32>,
 }
 
@@ -75,22 +82,6 @@ impl QueryTermJson {
 }
 
 impl JsonQuery {
-    fn of_query(rest_request: &RestRequest) -> Result<Self, ApiError> {
-        Ok(Self {
-            like: rest_request.text("like").map(str::to_owned),
-            text: rest_request.text("text").map(str::to_owned),
-            k: rest_request.parsed("k")?.unwrap_or_default(),
-            filter: rest_request.text("filter").map(str::to_owned),
-            min_score: rest_request.parsed("min_score")?,
-            min_relevance: rest_request.parsed("min_relevance")?,
-            accuracy: rest_request.parsed("accuracy")?,
-            group_by: rest_request.text("group_by").map(str::to_owned),
-            group_size: rest_request.parsed("group_size")?.unwrap_or_default(),
-            attributes: rest_request.parsed("attributes")?.unwrap_or_default(),
-            ..Self::default()
-        })
-    }
-
     /// What `self` does not set is as in `other`.
     fn or(self, other: Self) -> Self {
         Self {
@@ -115,7 +106,7 @@ impl JsonQuery {
         let Self { picture, embedding, like, text, .. } = self;
         let whole = QueryTermJson { picture, embedding, like, text, weight: None }.message(path)?;
         let target = match (whole.target, self.parts.is_empty()) {
-            (target, true) => target.map(query::plain),
+            (target, true) => target.map(Target::from),
             (None, false) => {
                 let part = |(i, part): (usize, QueryTermJson)| part.message(&format!("{path}parts[{i}]."));
                 let parts = self.parts.into_iter().enumerate().map(part).collect::<Result<_, _>>()?;
@@ -130,30 +121,17 @@ impl JsonQuery {
             min_score: self.min_score,
             min_relevance: self.min_relevance,
             accuracy: self.accuracy,
-            filter: parsed_filter(self.filter, path)?,
+            filter: self.filter,
             group_by,
         })
     }
 }
 
-/// Parses a filter in the command line's syntax; an empty text is no filter. `path` is the field of its parent,
-/// followed by a dot.
-pub(super) fn parsed_filter(text: Option<String>, path: &str) -> Result<Option<pb::Filter>, ApiError> {
-    let bad = |problem| ApiError::field(format!("{path}filter"), problem);
-    let Some(text) = text.filter(|text| !text.trim().is_empty()) else { return Ok(None) };
-    if text.len() > MAX_FILTER_TEXT {
-        return Err(bad(format!("has more than {MAX_FILTER_TEXT} bytes")));
-    }
-    filter::parse(&text).map(Some).map_err(|e| bad(format!("cannot be read: {e}")))
-}
-
 /// The body is the picture, unless it is JSON, a form, or the query string names an image. Options may be in the query
 /// string, too; those of the body count more.
 fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
-    if let Some(form) = &rest_request.form {
-        check_parameters(rest_request.query.iter().chain(&form.texts).map(|(name, _)| name), SEARCH)?;
-    }
-    let mut wanted = JsonQuery::of_query(rest_request)?;
+    rest_request.check_names()?;
+    let mut wanted: JsonQuery = rest_request.parameters()?;
     if rest_request.is_json() {
         let body = rest_request.json::<JsonQuery>()?;
         // To ignore one of two filters would find images that the client has excluded.
@@ -179,97 +157,44 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     if query.target.is_none() {
         return Err(ApiError::field("picture", "is missing, and so are text, embedding, like and parts: give one"));
     }
-    Ok(pb::SearchRequest {
-        collection: rest_request.collection(),
-        query: Some(query),
-        consistency: rest_request.consistency()?,
-        session_tokens: rest_request.session_tokens()?,
-        allow_partial: rest_request.parsed("allow_partial")?.unwrap_or_default(),
-        include_attributes,
-    })
+    Ok(pb::SearchRequest { query: Some(query), include_attributes, ..rest_request.parameters()? })
 }
 
-pub(super) async fn search(call: Call) -> Answer {
-    let unknown = UnknownAttributes::new(&call);
-    let noted = unknown.clone();
-    let make = move |rest_request: &RestRequest| {
-        let request = one(rest_request)?;
-        noted.remember(request.query.as_ref().and_then(|query| query.filter.as_ref()));
-        Ok(request)
-    };
-    let answer: pb::SearchResponse = match call.call_rpc(make).await {
-        Ok(answer) => answer,
-        Err(failure) => return Ok(failure.answer("query.")),
-    };
-    let mut hits = found(&answer);
-    if answer.hits.is_empty() {
-        unknown.add_to(&mut hits).await;
-    }
-    Ok(json_response(&hits))
+/// A search whose query is in the query string.
+pub(crate) fn by_parameters() -> Endpoint {
+    let endpoint = Endpoint::new::<pb::SearchResponse>("SearchByParameters", |call| Box::pin(serve_one(call)));
+    Endpoint { more_parameters: Some(JsonQuery::json_schema), ..endpoint }
 }
 
-/// As [`search`], with the whole query in the query string.
-pub(super) async fn like(call: Call) -> Answer {
-    search(call).await
+pub(crate) fn by_body() -> Endpoint {
+    Endpoint { name: "", body: BodyKind::Picture(SchemaGenerator::subschema_for::<JsonQuery>), ..by_parameters() }
 }
 
-#[derive(Debug, Deserialize)]
+async fn serve_one(call: Call) -> Answer {
+    let found = call.call_rpc::<_, pb::SearchResponse>(one).await;
+    Ok(found.map_or_else(|failure| failure.answer("query."), |found| json_response(&found)))
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Batch {
-    #[serde(deserialize_with = "bounded::list::<_, _, MAX_QUERIES>")]
+struct Queries {
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_QUERIES>")]
     queries: Vec<JsonQuery>,
 }
 
-pub(super) async fn batch(call: Call) -> Answer {
+pub(crate) fn batch() -> Endpoint {
+    let endpoint = Endpoint::new::<pb::BatchSearchResponse>("", |call| Box::pin(serve_batch(call)));
+    Endpoint { body: BodyKind::Json(SchemaGenerator::subschema_for::<Queries>), ..endpoint }
+}
+
+async fn serve_batch(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
-        let Batch { queries } = rest_request.json()?;
+        let Queries { queries } = rest_request.json()?;
         // The protocol has one setting for all queries.
         let include_attributes = queries.iter().any(|query| query.attributes);
         let queries = queries.into_iter().enumerate().map(|(i, query)| query.message(&format!("queries[{i}].")));
-        Ok(pb::BatchSearchRequest {
-            collection: rest_request.collection(),
-            queries: queries.collect::<Result<_, _>>()?,
-            consistency: rest_request.consistency()?,
-            session_tokens: rest_request.session_tokens()?,
-            allow_partial: rest_request.parsed("allow_partial")?.unwrap_or_default(),
-            include_attributes,
-        })
+        let queries = queries.collect::<Result<_, _>>()?;
+        Ok(pb::BatchSearchRequest { queries, include_attributes, ..rest_request.parameters()? })
     };
-    let answer: pb::BatchSearchResponse = call.call_rpc(make).await?;
-    let result = |result: &pb::BatchSearchResult| match (&result.error, &result.response) {
-        (Some(error), _) if error.code != 0 => json!({ "error": RestError::from(error).to_json("") }),
-        (_, response) => response.as_ref().map_or(Value::Null, found),
-    };
-    Ok(json_response(&json!({ "results": answer.results.iter().map(result).collect::<Vec<_>>() })))
-}
-
-fn found(answer: &pb::SearchResponse) -> Value {
-    let hit = |hit: &pb::Hit| {
-        let attributes = attributes::to_json(&hit.attributes);
-        json!({ "id": hit.id, "score": hit.score, "relevance": hit.relevance, "attributes": attributes })
-    };
-    let (coverage, timings) = (answer.coverage.clone().unwrap_or_default(), answer.timings.unwrap_or_default());
-    let failure = |f: &pb::GroupFailure| json!({ "group_id": f.group_id, "code": f.code, "message": f.message });
-    json!({
-        "hits": answer.hits.iter().map(hit).collect::<Vec<_>>(),
-        "unknown_words": answer.unknown_words,
-        "coverage": {
-            "groups_asked": coverage.groups_asked,
-            "groups_answered": coverage.groups_answered,
-            "failures": coverage.failures.iter().map(failure).collect::<Vec<_>>(),
-        },
-        "timings": {
-            "total_ms": millis(timings.total),
-            "encode_ms": millis(timings.encode),
-            "decode_ms": millis(timings.decode),
-            "encode_queue_ms": millis(timings.encode_queue),
-            "inference_ms": millis(timings.inference),
-            "fan_out_ms": millis(timings.fan_out),
-            "merge_ms": millis(timings.merge),
-        },
-    })
-}
-
-fn millis(duration: Option<Duration>) -> f64 {
-    duration.map_or(0.0, |d| d.seconds as f64 * 1e3 + f64::from(d.nanos) / 1e6)
+    Ok(json_response(&call.call_rpc::<_, pb::BatchSearchResponse>(make).await?))
 }

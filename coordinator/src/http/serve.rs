@@ -19,9 +19,10 @@ use tonic::transport::server::Connected;
 use tower::ServiceExt;
 
 use super::call::Gateway;
+use super::endpoint::Route;
 use super::id_path::escape_id;
 use super::page::PageConfig;
-use super::{origin, page, routes};
+use super::{origin, page, router};
 use crate::config::HttpArgs;
 
 /// Time for a request's headers to arrive, and for which a connection may be idle.
@@ -32,13 +33,14 @@ const BUFFER: usize = 64 << 10;
 /// Serves until `shutdown` begins, then finishes the running requests.
 pub(crate) async fn serve(
     listener: TcpListener,
+    routes: &'static [Route],
     gateway: Gateway,
     allowed: HttpArgs,
     page_config: PageConfig,
     limits: ConnectionLimits,
     shutdown: Shutdown,
 ) {
-    let (router, allowed) = (routes::router(&gateway, page_config), Arc::new(allowed));
+    let (router, allowed) = (router::router(routes, &gateway, page_config), Arc::new(allowed));
     let mut incoming = listen(listener, Security::Plain, limits);
     let mut open = JoinSet::new();
     loop {

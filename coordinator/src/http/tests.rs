@@ -1,4 +1,6 @@
-//! Tests the access rights of each route. The service behind the check accepts everything.
+//! Tests all routes against a service that records what arrives, and accepts nothing.
+
+mod every_field;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -6,26 +8,26 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, Response, StatusCode, header};
+use bytes::Bytes;
 use http_body_util::BodyExt;
 use omma_common::error::{ApiError, Reason};
 use parking_lot::Mutex;
-use prost::Message;
-use prost_types::FileDescriptorSet;
 use serde_json::Value;
 use tokio::sync::watch;
 use tonic::body::Body as GrpcBody;
 use tower::{Layer, ServiceExt};
 
 use super::call::Gateway;
+use super::endpoint::Route;
 use super::page::PageConfig;
-use super::routes::{ROUTES, Route, router};
+use super::router::router;
 use crate::access::keys::{NewKey, new_key};
-use crate::access::rpcs::{Requirement, requirement};
 use crate::access::{Access, AdmissionLayer, ClientLimits, Role};
+use crate::api::CALLS;
 use crate::config::AccessArgs;
 
 /// The requests that passed the check: path and bytes.
-type Arrived = Arc<Mutex<Vec<(String, usize)>>>;
+type Arrived = Arc<Mutex<Vec<(String, Bytes)>>>;
 
 /// The API for holders of `keys`, in front of a service that records requests and answers with a known error.
 fn api(keys: &[&NewKey]) -> (Router, Arrived) {
@@ -40,27 +42,22 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
         async move {
             let path = request.uri().path().to_owned();
             let bytes = request.into_body().collect().await.unwrap().to_bytes();
-            noted.lock().push((path, bytes.len()));
+            noted.lock().push((path, bytes));
             Ok::<_, Infallible>(ApiError::new(Reason::Overloaded, "a test").to_status().into_http())
         }
     });
     let limits = ClientLimits::new(&Default::default());
-    let services = AdmissionLayer { access, limits: limits.clone() }.layer(service);
+    let services = AdmissionLayer { access, limits: limits.clone(), role_of: |path| CALLS.role(path) }.layer(service);
     let page_config = PageConfig { endpoint: String::new(), maps: watch::channel(None).1 };
-    (router(&Gateway::new(services, 1 << 20, limits), page_config), arrived)
+    (router(&CALLS.routes, &Gateway::new(services, 1 << 20, limits), page_config), arrived)
 }
 
-fn request(route: &Route, body: Option<&Value>, key: Option<&NewKey>) -> Request<Body> {
-    let values = [("{collection}", "photos"), ("{id}", "a%2Fb%20%231.jpg"), ("{node}", "7"), ("{alias}", "live")];
-    let path = values.iter().fold(route.path.to_owned(), |path, (name, value)| path.replace(name, value));
-    let needs_target = body.is_none() && route.parameters.is_some_and(|known| known.contains(&"like"));
-    let path = path + if needs_target { "?like=a.jpg" } else { "" };
-    let mut request = Request::builder().method(&route.method).uri(path);
-    if let Some(key) = key {
-        request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.key));
-    }
-    let text = body.map(Value::to_string).unwrap_or_default();
-    request.header(header::CONTENT_TYPE, "application/json").body(Body::from(text)).unwrap()
+/// A request to a route, without its body. `query` has parameters of the query string.
+fn request(route: &Route, query: &str, key: Option<&NewKey>) -> axum::http::request::Builder {
+    let path = route.path_parameters().fold(route.path.to_owned(), |path, name| path.replace(&format!("{{{name}}}"), "a"));
+    let request = Request::builder().method(&route.method).uri(format!("{path}?{query}"));
+    let request = request.header(header::CONTENT_TYPE, "application/json");
+    key.iter().fold(request, |request, key| request.header(header::AUTHORIZATION, format!("Bearer {}", key.key)))
 }
 
 async fn error(answer: Response<Body>) -> (StatusCode, Value) {
@@ -73,41 +70,34 @@ async fn error(answer: Response<Body>) -> (StatusCode, Value) {
 async fn each_route_needs_what_its_rpc_needs() {
     let roles = [Role::Read, Role::Write, Role::Admin];
     let all = ["*".to_owned()];
-    for route in ROUTES {
-        let Some(Requirement::Role(role)) = requirement(route.rpc) else { panic!("{} needs no role", route.rpc) };
+    for route in &CALLS.routes {
+        let role = CALLS.role(route.rpc).unwrap();
         let with = new_key("with", &[role], &all, None).unwrap();
         let others: Vec<_> = roles.into_iter().filter(|other| *other != role).collect();
         let without = new_key("without", &others, &all, None).unwrap();
         let (api, arrived) = api(&[&with, &without]);
-        let examples = route.body_kind.examples();
-        let ask = |key| api.clone().oneshot(request(route, examples.first(), key));
+        let ask = |key| api.clone().oneshot(request(route, "", key).body(Body::empty()).unwrap());
         let refused = [(None, 401, "UNAUTHENTICATED"), (Some(&without), 403, "PERMISSION_DENIED")];
         for (key, status, reason) in refused {
             let (got, why) = error(ask(key).await.unwrap()).await;
             assert_eq!((got.as_u16(), why.as_str()), (status, Some(reason)), "{} {}", route.method, route.path);
         }
         assert!(arrived.lock().is_empty(), "{}: a refused request came through", route.path);
-        for i in 0..examples.len().max(1) {
-            let answer = api.clone().oneshot(request(route, examples.get(i), Some(&with))).await.unwrap();
-            let (got, why) = error(answer).await;
-            let said = (got.as_u16(), why.as_str());
-            assert_eq!(said, (429, Some("OVERLOADED")), "{} {} {i}", route.method, route.path);
-            let arrived = std::mem::take(&mut *arrived.lock());
-            assert!(matches!(arrived.as_slice(), [(rpc, 5..)] if rpc == route.rpc), "{}: {arrived:?}", route.path);
-        }
+        ask(Some(&with)).await.unwrap();
+        assert!(matches!(arrived.lock().as_slice(), [(rpc, _)] if rpc == route.rpc), "{}", route.path);
     }
 }
 
 #[test]
-fn every_rpc_has_a_route_except_those_of_backups() {
-    for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap().file {
-        let public =
-            file.service.iter().filter(|service| file.package() == "omma.v1" && service.name() != "BackupService");
-        for (service, method) in public.flat_map(|s| s.method.iter().map(|method| (s.name().to_owned(), method.name())))
-        {
-            let rpc = format!("/omma.v1.{service}/{method}");
-            assert!(ROUTES.iter().any(|route| route.rpc == rpc), "{rpc} has no route");
-        }
+fn every_route_is_described_and_documented() {
+    let (document, table) = (super::openapi::document(&CALLS.routes), include_str!("../../../docs/rest.md"));
+    let mut names = std::collections::BTreeSet::new();
+    for route in &CALLS.routes {
+        let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
+        assert!(operation["description"].as_str().is_some_and(|said| said.ends_with('.')), "{operation}");
+        assert!(names.insert(operation["operationId"].to_string()), "two routes have one name: {operation}");
+        let row = format!("| `{} {}`", route.method, route.path);
+        assert!(table.contains(&row), "{row} is not in docs/rest.md");
     }
 }
 
@@ -142,7 +132,7 @@ async fn pictures_can_be_sent_as_forms() {
         let answer = api.clone().oneshot(form(path, fields, &key)).await.unwrap();
         assert_eq!(answer.status().as_u16(), status, "{path} {fields:?}");
         let arrived = std::mem::take(&mut *arrived.lock());
-        assert_eq!(arrived.iter().any(|(_, bytes)| *bytes > 5), status == 429, "{path} {fields:?}: {arrived:?}");
+        assert_eq!(arrived.iter().any(|(_, bytes)| bytes.len() > 5), status == 429, "{path} {fields:?}: {arrived:?}");
     }
 }
 
@@ -151,7 +141,8 @@ async fn errors_name_what_is_wrong_in_a_body() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, arrived) = api(&[&key]);
     for (path, body, status, says) in [
-        ("search", r#"{"like": "a", "filter": "price <"}"#, 400, "filter"),
+        ("search?k=many", r#"{"like": "a"}"#, 400, "k cannot be"),
+        ("search?k=-1", r#"{"like": "a"}"#, 400, "k cannot be read"),
         ("search", r#"{"like": "a", "picture": ""}"#, 400, "like"),
         ("search", r#"{"lik": "a"}"#, 400, "lik"),
         ("search?k=1&k=2", r#"{"like": "a"}"#, 400, "k is given more than once"),
@@ -159,7 +150,7 @@ async fn errors_name_what_is_wrong_in_a_body() {
         ("images", r#"{"images": [{"id": "a", "picture": "!"}]}"#, 400, "images[0].picture"),
         ("images", r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#, 400, "null"),
         ("delete", "[", 400, "body"),
-        ("delete", &format!(r#"{{"ids": [{}""]}}"#, r#""","#.repeat(1000)), 400, "1000"),
+        ("delete", &format!(r#"{{"ids": [{}""]}}"#, r#""","#.repeat(1024)), 400, "1024"),
         ("delete", &" ".repeat(2 << 20), 413, "body"),
     ] {
         let request = Request::post(format!("/v1/collections/photos/{path}"))
@@ -170,5 +161,5 @@ async fn errors_name_what_is_wrong_in_a_body() {
         let text = answer.into_body().collect().await.unwrap().to_bytes();
         assert!(String::from_utf8_lossy(&text).contains(says), "{says}: {text:?}");
     }
-    assert!(arrived.lock().iter().all(|(_, bytes)| *bytes == 0), "{arrived:?}");
+    assert!(arrived.lock().iter().all(|(_, bytes)| bytes.is_empty()), "{arrived:?}");
 }

@@ -6,7 +6,7 @@
 
 use std::cmp::Ordering;
 
-use omma_client::filter::{all_of, not};
+use omma_common::filter::{all_of, not};
 use omma_common::per_value::HitsPerValue;
 use omma_common::topk::rank;
 use omma_proto::internal::v1::{GroupHit, GroupHits};

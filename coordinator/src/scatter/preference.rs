@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use omma_client::filter::all_of;
+use omma_common::filter::all_of;
 use omma_proto::internal::v1::GroupHits;
 
 use super::merge::EncodedQuery;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
@@ -46,7 +46,7 @@ impl Rest {
         let value = serde_json::from_slice(answer.body())?;
         if status == 200 && !self.openapi.is_null() {
             let schema = self.schema(&method, path)?;
-            conforms(schema, &value).map_err(|at| anyhow::anyhow!("{path}: {at} is not as described: {value}"))?;
+            conforms(&self.openapi, schema, &value).map_err(|at| anyhow!("{path}: {at} is not as described: {value}"))?;
         }
         Ok(value)
     }
@@ -74,7 +74,13 @@ impl Rest {
 }
 
 /// Checks that a value matches its schema. The error is the place where it does not.
-fn conforms(schema: &Value, value: &Value) -> Result<(), String> {
+fn conforms(document: &Value, schema: &Value, value: &Value) -> Result<(), String> {
+    if let Some(named) = schema["$ref"].as_str().and_then(|reference| document.pointer(&reference[1..])) {
+        return conforms(document, named, value);
+    }
+    if let Some(alternatives) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
+        return alternatives.iter().map(|schema| conforms(document, schema, value)).reduce(Result::or).unwrap_or(Ok(()));
+    }
     let kind = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
@@ -91,11 +97,11 @@ fn conforms(schema: &Value, value: &Value) -> Result<(), String> {
         return Err(format!("the {kind}"));
     }
     for item in value.as_array().into_iter().flatten() {
-        conforms(&schema["items"], item).map_err(|at| format!("[].{at}"))?;
+        conforms(document, &schema["items"], item).map_err(|at| format!("[].{at}"))?;
     }
     for (name, field) in value.as_object().into_iter().flatten() {
         let described = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
-        conforms(described, field).map_err(|at| format!("{name}.{at}"))?;
+        conforms(document, described, field).map_err(|at| format!("{name}.{at}"))?;
     }
     Ok(())
 }
@@ -140,7 +146,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     rest.json(409, Method::PUT, PICTURES, Value::Null).await?;
     let (one, two) = (jpeg(&draw(1, 300, 200), 90)?, jpeg(&draw(2, 300, 200), 90)?);
     let put = rest.put("a%2Fb%20%231.jpg", "price=5&colour=red&consistency=any", &one).await?;
-    ensure!(put == json!({ "id": "a/b #1.jpg", "effect": "created" }), "{put}");
+    ensure!(put["id"] == "a/b #1.jpg" && put["effect"] == "created" && put["session_token"].is_string(), "{put}");
     rest.put("%3Cscript%3E", "price=50&colour=red", &two).await?;
 
     let search = format!("{PICTURES}/search?k=5&attributes=true&filter=colour%3D'red'%20and%20price%3C10");
@@ -149,7 +155,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     let hits = found["hits"].as_array().with_context(|| found.to_string())?;
     ensure!(hits.len() == 1 && hits[0]["id"] == "a/b #1.jpg", "{found}");
     ensure!(hits[0]["attributes"] == json!({ "colour": "red", "price": 5 }), "{found}");
-    ensure!(found["coverage"]["groups_answered"] == 1 && found["timings"]["total_ms"].as_f64() > Some(0.0), "{found}");
+    ensure!(found["coverage"]["groups_answered"] == 1 && found["timings"]["total"].as_f64() > Some(0.0), "{found}");
     let like = rest.json(200, Method::GET, &format!("{PICTURES}/search?like=%3Cscript%3E"), Value::Null).await?;
     ensure!(like["hits"][0]["id"] == "a/b #1.jpg", "{like}");
 
@@ -186,7 +192,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     words_and_filters(rest, PICTURES).await?;
     colours(rest, PICTURES).await?;
     let gone = rest.json(200, Method::DELETE, &format!("{PICTURES}/images/%3Cscript%3E"), Value::Null).await?;
-    ensure!(gone == json!({ "deleted_count": 1 }), "{gone}");
+    ensure!(gone["deleted_count"] == 1, "{gone}");
     let left = rest.json(200, Method::GET, PICTURES, Value::Null).await?;
     ensure!(left["image_count"] == 1 && left["thumbnail_bytes"].as_u64() > Some(0), "{left}");
     Ok(())
@@ -221,7 +227,7 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
     ensure!(counts["image_count"] == 3 && counts["attributes"]["colour"]["values"][0] == red, "{counts}");
     let filter = json!({ "filter": "colour = 'blue'" });
     let gone = rest.json(200, Method::POST, &format!("{collection}/delete-matching"), filter).await?;
-    ensure!(gone == json!({ "deleted_count": 1, "remaining_count": 0 }), "{gone}");
+    ensure!(gone["deleted_count"] == 1 && gone["remaining_count"] == 0, "{gone}");
     rest.json(400, Method::POST, &format!("{collection}/delete-matching"), Value::Null).await?;
     let misspelt = "filter=price%3C90%20and%20colur%3D1";
     for (method, path, body) in [
@@ -303,7 +309,7 @@ async fn forms_and_streams(rest: &Rest) -> Result<()> {
     ensure!(lines.iter().any(|answer| answer["line"] == 3 && answer["id"] == "bad"), "{lines:?}");
     let ids = json!({ "ids": ["one.jpg", "two.jpg", "three", "four"] });
     let gone = rest.json(200, Method::POST, &format!("{PICTURES}/delete"), ids).await?;
-    ensure!(gone == json!({ "deleted_count": 4 }), "{gone}");
+    ensure!(gone["deleted_count"] == 4, "{gone}");
     Ok(())
 }
 
@@ -334,6 +340,9 @@ async fn mistakes(rest: &Rest) -> Result<()> {
     let like = json!({ "parts": [{ "like": "" }] });
     let wrong = rest.json(400, Method::POST, "/v1/collections/pictures/search", like).await?;
     ensure!(wrong["error"]["fields"][0]["field"] == "parts[0].like", "{wrong}");
+    ensure!(wrong["error"]["message"] == "parts[0].like must not be empty", "{wrong}");
+    let wrong = rest.json(400, Method::GET, "/v1/collections/pictures/count?filter=price%3C", Value::Null).await?;
+    ensure!(wrong["error"]["fields"][0]["field"] == "filter", "{wrong}");
     Ok(())
 }
 

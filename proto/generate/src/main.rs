@@ -1,5 +1,7 @@
 //! Writes `proto/src/generated` from the .proto files: run `scripts/generate-protos` after a change of the protocol.
 
+mod json;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -17,11 +19,17 @@ fn main() -> Result<()> {
 
     let mut prost = tonic_prost_build::Config::new();
     // Pictures and embeddings are not copied out of the received frame.
-    prost.bytes([".omma.v1.NewImage.picture", ".omma.v1.Query.picture", ".omma.v1.WeightedTarget.picture", ".omma.internal.v1"]);
+    prost.bytes([
+        ".omma.v1.NewImage.picture",
+        ".omma.v1.Query.picture",
+        ".omma.v1.WeightedTarget.picture",
+        ".omma.internal.v1",
+    ]);
     // Attribute maps are replicated and digested, so their encoding needs a fixed order.
     prost.btree_map(["."]);
     // The codec looks messages up by name.
     prost.enable_type_names();
+    json::derive(&mut prost, &compiler.file_descriptor_set());
     prost.out_dir(out);
     tonic_prost_build::configure()
         .extern_path(".google.rpc.Status", "::tonic_types::Status")

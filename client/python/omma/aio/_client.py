@@ -193,7 +193,7 @@ class Client:
         request = pb.ListCollectionsRequest(page_size=1000)
         while True:
             response = await self._connection.call("CollectionService/ListCollections", request, pb.ListCollectionsResponse)
-            collections += [CollectionInfo._from_proto(c, has_count=False) for c in response.collections]
+            collections += [CollectionInfo._from_proto(c) for c in response.collections]
             if not response.next_page_token:
                 return collections
             request.page_token = response.next_page_token

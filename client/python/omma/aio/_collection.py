@@ -27,6 +27,12 @@ _PAGE_SIZE = 250
 _MAX_DELETED_IDS = _MAX_PAGE_SIZE = 1000
 
 
+def _warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
+    """Explains an unexpected result: a misspelled attribute is a common reason."""
+    for name in sorted(attributes):
+        warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
+
+
 class Collection:
     """A named set of images. `Client.collection` returns one.
 
@@ -47,7 +53,7 @@ class Collection:
         """Returns the properties and the number of images. Raises NotFoundError if the collection does not exist."""
         request = pb.GetCollectionRequest(name=self.name)
         response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
-        return CollectionInfo._from_proto(response.collection, has_count=True)
+        return CollectionInfo._from_proto(response.collection)
 
     async def update(self, *, expiry_attribute: str | None = None, picture_url: str | None = None) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
@@ -56,7 +62,7 @@ class Collection:
         request = pb.UpdateCollectionRequest(name=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url)
         request.request_id = new_request_id()
         response = await self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
-        return CollectionInfo._from_proto(response.collection, has_count=False)
+        return CollectionInfo._from_proto(response.collection)
 
     async def put(self, id: str, picture: Picture, attributes: Mapping[str, Any] | None = None, /, **more: Any) -> Effect:
         """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
@@ -191,23 +197,16 @@ class Collection:
             collection=self.name, query=query, allow_partial=partial, include_attributes=True, **self._read_options()
         )
         response = await self._connection.call("SearchService/Search", request, pb.SearchResponse)
-        if where and not response.hits:
-            await self._warn_about_unknown(_filters.attribute_names(query.filter))
+        _warn_about_unknown(response.unknown_attributes)
         if group_by and not any(group_by in hit.attributes for hit in response.hits):
-            await self._warn_about_unknown({group_by})
+            await self._check_exists(group_by)
         if response.unknown_words:
             warnings.warn(unknown_words_message(response.unknown_words), stacklevel=2)
         return Hits._from_proto(response, self._thumbnails)
 
-    async def _warn_about_unknown(self, attributes: builtins.set[str]) -> None:
-        """Explains an unexpected result: a misspelled attribute is a common reason."""
-        for name in sorted(attributes):
-            exists = pb.Filter(exists=pb.ExistsCondition(attribute=name))
-            request = pb.CountImagesRequest(collection=self.name, filter=exists, **self._read_options())
-            response = await self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
-            # In an empty collection, each attribute is still to come.
-            if not response.image_count and await self.count():
-                warnings.warn(f"no image has an attribute {name!r}", stacklevel=3)
+    async def _check_exists(self, attribute: str) -> None:
+        exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))
+        _warn_about_unknown((await self._count(exists)).unknown_attributes, stacklevel=4)
 
     async def search_many(
         self,
@@ -230,11 +229,10 @@ class Collection:
         request = pb.BatchSearchRequest(collection=self.name, **options)
         results: builtins.list[Hits] = []
         unknown: builtins.set[str] = set()
-        async for query, response in answers(self._connection, request, all_queries):
+        async for _, response in answers(self._connection, request, all_queries):
             results.append(Hits._from_proto(response, self._thumbnails))
-            if not response.hits:
-                unknown |= _filters.attribute_names(query.filter)
-        await self._warn_about_unknown(unknown)
+            unknown.update(response.unknown_attributes)
+        _warn_about_unknown(unknown)
         if words := dict.fromkeys(word for hits in results for word in hits.unknown_words):
             warnings.warn(unknown_words_message(words), stacklevel=2)
         return results
@@ -343,10 +341,9 @@ class Collection:
 
     async def count(self, where: Where | None = None) -> int:
         """Returns the number of images that satisfy the filter, or of all images."""
-        count = (await self._count(where)).image_count
-        if not count:
-            await self._warn_about_unknown(_filters.attribute_names(_filters.to_filter(where) or pb.Filter()))
-        return count
+        counts = await self._count(_filters.to_filter(where))
+        _warn_about_unknown(counts.unknown_attributes)
+        return counts.image_count
 
     async def facet(self, attribute: str, *, where: Where | None = None, limit: int = 100) -> Facet:
         """Counts the values of an attribute. Returns pairs such as `[("red", 12), ("blue", 3)]`, the most frequent value
@@ -356,13 +353,13 @@ class Collection:
 
         Each text of a list counts as a value.
         """
-        facet = Facet._from_proto((await self._count(where, attributes=[attribute], max_values=limit)).attributes[0])
+        counts = await self._count(_filters.to_filter(where), attributes=[attribute], max_values=limit)
+        facet = Facet._from_proto(counts.attributes[0])
         if not facet:
-            await self._warn_about_unknown({attribute})
+            await self._check_exists(attribute)
         return facet
 
-    async def _count(self, where: Where | None, **options: Any) -> pb.CountImagesResponse:
-        filter = _filters.to_filter(where)
+    async def _count(self, filter: pb.Filter | None, **options: Any) -> pb.CountImagesResponse:
         request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
         return await self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
 

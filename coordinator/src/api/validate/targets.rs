@@ -29,7 +29,7 @@ pub(crate) fn target_parts(
     target: Option<QueryTarget>,
     limits: &Limits,
 ) -> Result<Vec<QueryTerm>, ApiError> {
-    const ONE_OF: &str = "has neither a picture nor a text nor an embedding nor an image_id";
+    const ONE_OF: &str = "has neither a picture nor a text nor an embedding nor a stored image";
     let single = |target| vec![(path.to_owned(), 1.0, Some(target))];
     let parts = match target {
         None => return Err(ApiError::field(path, ONE_OF)),

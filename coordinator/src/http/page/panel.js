@@ -126,7 +126,7 @@ export function showSum({ query, part, text, marks, filter, alike, answer }, sho
   if (!shown && alike) about.push('Untick the box to see what comes nearest.');
   else if (shown && !said) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
-  else if (total) about.push(`among ${count(total)}${timings?.total_ms ? `, in ${Math.max(1, Math.round(timings.total_ms))} ms` : ''}`);
+  else if (total) about.push(`among ${count(total)}${timings?.total ? `, in ${Math.max(1, Math.round(timings.total * 1000))} ms` : ''}`);
   const { groups_asked: asked, groups_answered: answered } = coverage ?? {};
   if (answered < asked) about.push(`. Only ${answered} of ${asked} groups answered, so some may be missing.`);
   $('#sum').textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;

@@ -1,6 +1,6 @@
 //! Compares the merge of any number of groups with one sorted list of all images.
 
-use omma_client::filter::exists;
+use omma_common::filter::exists;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{GroupBy, StringList};
 use proptest::prelude::*;

@@ -6,18 +6,22 @@ use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
+/// More than any list or map of a request may have. The API says what the real limit is.
+const MOST_ENTRIES: usize = 1024;
+
+/// For `deserialize_with`: a list of a request.
+pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+    list_of::<_, _, MOST_ENTRIES>(from)
+}
+
 /// For `deserialize_with`: at most `MOST` items.
-pub(super) fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(
-    from: D,
-) -> Result<Vec<T>, D::Error> {
+pub fn list_of<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(from: D) -> Result<Vec<T>, D::Error> {
     from.deserialize_seq(BoundedList::<T, MOST>(PhantomData))
 }
 
-/// For `deserialize_with`: at most `MOST` entries.
-pub(super) fn map<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MOST: usize>(
-    from: D,
-) -> Result<BTreeMap<String, T>, D::Error> {
-    from.deserialize_map(BoundedMap::<T, MOST>(PhantomData))
+/// For `deserialize_with`: a map of a request.
+pub fn map<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<BTreeMap<String, T>, D::Error> {
+    from.deserialize_map(BoundedMap::<T, MOST_ENTRIES>(PhantomData))
 }
 
 struct BoundedList<T, const MOST: usize>(PhantomData<T>);
@@ -41,7 +45,7 @@ impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedList<T
     }
 }
 
-struct BoundedMap<T, const MOST: usize>(PhantomData<T>);
+pub(super) struct BoundedMap<T, const MOST: usize>(pub(super) PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedMap<T, MOST> {
     type Value = BTreeMap<String, T>;

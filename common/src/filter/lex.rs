@@ -4,7 +4,7 @@ use omma_proto::v1::AttributeValue;
 use prost_types::Timestamp;
 
 use super::parse::Problem;
-use crate::attributes;
+use omma_proto::attributes;
 
 /// A token.
 #[derive(Debug, Clone, PartialEq)]

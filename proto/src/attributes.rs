@@ -1,7 +1,7 @@
 //! Creates values of attributes.
 
-use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, StringList};
+use crate::v1::attribute_value::Kind;
+use crate::v1::{AttributeValue, StringList};
 use prost_types::Timestamp;
 
 fn value(kind: Kind) -> AttributeValue {

@@ -1,12 +1,12 @@
 //! Filters: which images a query may return, by their attributes.
 //!
 //! ```
-//! use omma_client::{attributes, filter, query};
+//! use omma_common::filter;
+//! use omma_proto::attributes;
 //!
 //! let cheap = filter::less_than("price", attributes::integer(10));
 //! let wanted = filter::all_of([filter::equals("colour", attributes::string("red")), cheap]);
 //! assert_eq!(filter::parse("colour = 'red' and price < 10").unwrap(), wanted);
-//! let query = query::filtered(query::stored("cat.jpg", 5), wanted);
 //! ```
 //!
 //! [`Filter`] says which values compare with each other.

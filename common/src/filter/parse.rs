@@ -6,7 +6,7 @@ use prost_types::Timestamp;
 
 use super::lex::{Token, no_order, number_or_time, tokens};
 use super::{all_of, any_of, at_least, at_most, between, equals, exists, greater_than, is_in, less_than, not};
-use crate::attributes;
+use omma_proto::attributes;
 
 /// The grammar of [`parse`].
 pub const GRAMMAR: &str = "\

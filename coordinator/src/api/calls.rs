@@ -1,0 +1,120 @@
+//! The table of all calls of the public API. A row has the role that the call needs, its handler, what its message
+//! concerns, and its REST routes. Rights, the audit log, the gRPC services, the OpenAPI document and the fuzzer follow from
+//! it. A call without a row is denied.
+
+use std::sync::LazyLock;
+
+use axum::http::Method;
+
+use super::table::Table;
+use super::{aliases, backup, cluster, collections, delete, delete_matching, get, list, nodes, put, search};
+use crate::access::Role::{Admin, Read, Write};
+use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
+use crate::http;
+
+const GET: Method = Method::GET;
+const PUT: Method = Method::PUT;
+const POST: Method = Method::POST;
+const PATCH: Method = Method::PATCH;
+const DELETE: Method = Method::DELETE;
+
+/// The fuzzer's corpus names a call by its position, so it loses some coverage if a row is not added at the end.
+pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
+    let mut table = Table::new();
+    of_images(&mut table);
+    of_backups(&mut table);
+    of_the_cluster(&mut table);
+    of_collections(&mut table);
+    table
+});
+
+fn of_images(t: &mut Table) {
+    t.in_collection(Read, search::search_one, |m| CollectionOrAlias(&m.collection))
+        .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
+        .route(GET, "/v1/collections/{collection}/search", http::search::by_parameters());
+    t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection))
+        .route(POST, "/v1/collections/{collection}/search/batch", http::search::batch());
+    t.in_collection(Write, put::put_images, |m| CollectionOrAlias(&m.collection))
+        .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
+        .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
+    t.ingest(Write).route(POST, "/v1/collections/{collection}/ingest", http::ingest::ingest());
+    t.in_collection(Read, get::get_image, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/images/{id}")
+        .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail());
+    t.in_collection(Read, get::batch_get_images, |m| CollectionOrAlias(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/get");
+    t.in_collection(Read, list::list_images, |m| CollectionOrAlias(&m.collection))
+        .route(GET, "/v1/collections/{collection}/images", http::images::list());
+    t.in_collection(Read, list::count_images, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/count");
+    t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
+        .plain(POST, "/v1/collections/{collection}/delete")
+        .route(DELETE, "/v1/collections/{collection}/images/{id}", http::images::delete());
+    t.in_collection(Write, delete_matching::delete_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
+        .plain(POST, "/v1/collections/{collection}/delete-matching");
+}
+
+fn of_backups(t: &mut Table) {
+    t.in_collection(Admin, backup::begin, |m| CollectionOrAlias(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/backup");
+    t.in_collection(Admin, backup::read, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/backup");
+    t.in_collection(Admin, backup::restore, |m| Scope::of(&m.collection, m.collection_uid))
+        .plain(POST, "/v1/collections/{collection}/restore");
+}
+
+fn of_the_cluster(t: &mut Table) {
+    t.call(Admin, cluster::cluster_status, |_| Cluster).polled().route(GET, "/v1/cluster", http::cluster::status());
+    t.call(Admin, nodes::list_moves, |_| Cluster).polled().plain(GET, "/v1/cluster/moves");
+    t.call(Admin, nodes::pause, |_| Cluster).plain(POST, "/v1/cluster/moves/pause");
+    t.call(Admin, nodes::resume, |_| Cluster).plain(POST, "/v1/cluster/moves/resume");
+    t.call(Admin, nodes::set_group_count, |_| Cluster).plain(PUT, "/v1/cluster/group-count");
+    t.call(Admin, nodes::drain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/drain");
+    t.call(Admin, nodes::undrain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/undrain");
+    t.call(Admin, nodes::remove, |_| Cluster).plain(DELETE, "/v1/cluster/nodes/{node}");
+}
+
+/// Changes take no alias: they could meet a collection of the same name that was created just now.
+fn of_collections(t: &mut Table) {
+    t.call(Read, collections::list, |_| Deferred).plain(GET, "/v1/collections");
+    t.call(Read, collections::get, |m| CollectionOrAlias(&m.name)).plain(GET, "/v1/collections/{collection}");
+    t.call(Admin, collections::create, |m| Collection(&m.name)).plain(PUT, "/v1/collections/{collection}");
+    t.call(Admin, collections::update, |m| Collection(&m.name)).plain(PATCH, "/v1/collections/{collection}");
+    t.call(Admin, collections::delete, |m| Collection(&m.name)).plain(DELETE, "/v1/collections/{collection}");
+    t.call(Read, aliases::list, |_| Deferred).plain(GET, "/v1/aliases");
+    t.call(Admin, aliases::set, |m| Collection(&m.collection)).plain(PUT, "/v1/aliases/{alias}");
+    t.call(Admin, aliases::delete, |m| Collection(&m.name)).plain(DELETE, "/v1/aliases/{alias}");
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+    use prost_types::FileDescriptorSet;
+
+    use super::*;
+
+    #[test]
+    fn every_call_of_the_protocol_has_one_row() {
+        let mut offered = Vec::new();
+        for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap().file {
+            for service in file.service.iter().filter(|_| file.package() == "omma.v1") {
+                offered.extend(service.method.iter().map(|m| format!("/omma.v1.{}/{}", service.name(), m.name())));
+            }
+        }
+        let mut rows: Vec<_> = CALLS.rows.iter().map(|row| row.path).collect();
+        offered.sort_unstable();
+        rows.sort_unstable();
+        assert_eq!(offered, rows, "give each call a row, with the least role that it needs");
+    }
+
+    #[test]
+    fn only_calls_that_read_can_do_without_write_or_admin() {
+        for row in &CALLS.rows {
+            let reads = ["Get", "List", "Count", "Search"].iter().any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
+            assert!(reads == row.rpc.is_read && (reads || row.role != Read), "{}", row.path);
+        }
+        for path in ["", "/omma.v1.SearchService/", "/omma.internal.v1.RaftService/Vote", "/omma.v1.SearchService/search"] {
+            assert_eq!(CALLS.role(path), None, "{path}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! What a route takes and answers. The router and the OpenAPI document follow from it.
+
+use axum::http::Method;
+use futures::future::BoxFuture;
+use omma_common::error::ApiError;
+use prost::Message;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use super::call::Call;
+use super::request::{COMMON_PARAMETERS, RestRequest};
+use super::response::{Answer, json_response};
+
+/// Makes the schema of a type, which is `T::json_schema`.
+pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+
+/// Fields of requests that come from headers, or from the number of a line.
+const NO_PARAMETERS: [&str; 3] = ["request_id", "session_tokens", "sequence"];
+
+/// The kind of a route's body, with the schema of its JSON.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum BodyKind {
+    Nothing,
+    Json(SchemaOf),
+    /// The fields of the RPC's request that are not in the path or in headers, as JSON.
+    Request,
+    /// A picture's bytes, a form with one picture, or JSON.
+    Picture(SchemaOf),
+    /// A form with pictures, or JSON.
+    Pictures(SchemaOf),
+    /// JSON in each line, also of the answer.
+    Lines(SchemaOf),
+}
+
+/// How an HTTP request becomes an RPC, and its answer an HTTP answer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Endpoint {
+    /// The name of the operation; empty for that of the RPC.
+    pub(super) name: &'static str,
+    /// Whether the query string takes the fields of the RPC's request, besides [`COMMON_PARAMETERS`].
+    pub(super) takes_fields: bool,
+    /// A type with more parameters of the query string.
+    pub(super) more_parameters: Option<SchemaOf>,
+    /// Whether all other parameters are attributes.
+    pub(super) takes_attributes: bool,
+    pub(super) body: BodyKind,
+    /// `None`: a JPEG.
+    pub(super) answer: Option<SchemaOf>,
+    pub(super) serve: fn(Call) -> BoxFuture<'static, Answer>,
+}
+
+impl Endpoint {
+    /// An endpoint without parameters and body.
+    pub(super) fn new<A: JsonSchema>(name: &'static str, serve: fn(Call) -> BoxFuture<'static, Answer>) -> Self {
+        let (body, answer) = (BodyKind::Nothing, Some(SchemaGenerator::subschema_for::<A> as SchemaOf));
+        Self { name, takes_fields: false, more_parameters: None, takes_attributes: false, body, answer, serve }
+    }
+
+    /// An RPC in its JSON form. The fields of the request that are not in the path or in headers are the query string of
+    /// a GET or DELETE, and else the body.
+    pub(crate) fn plain<Req, Res>(method: &Method) -> Self
+    where
+        Req: Message + Default + DeserializeOwned + 'static,
+        Res: Message + Default + Serialize + JsonSchema + 'static,
+    {
+        let endpoint = Self::new::<Res>("", |call| {
+            Box::pin(async { Ok(json_response(&call.call_rpc::<Req, Res>(message).await?)) })
+        });
+        match *method {
+            Method::GET | Method::DELETE => Self { takes_fields: true, ..endpoint },
+            _ => Self { body: BodyKind::Request, ..endpoint },
+        }
+    }
+}
+
+/// Reads the body as a message, and adds the fields from the rest of the request.
+fn message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest) -> Result<Req, ApiError> {
+    let (mut message, others) = (rest_request.json::<Req>()?, rest_request.parameters::<Req>()?);
+    message.merge(others.encode_to_vec().as_slice()).map_err(|e| ApiError::field("body", e))?;
+    Ok(message)
+}
+
+/// A method and a path, with their RPC.
+#[derive(Debug)]
+pub(crate) struct Route {
+    pub(super) method: Method,
+    pub(super) path: &'static str,
+    /// The RPC's gRPC path, and its comment in the protocol.
+    pub(super) rpc: &'static str,
+    pub(super) description: &'static str,
+    /// The schema of the RPC's request.
+    pub(super) request: SchemaOf,
+    pub(super) endpoint: Endpoint,
+}
+
+impl Route {
+    pub(crate) fn new<Req: JsonSchema>(
+        method: Method,
+        path: &'static str,
+        (rpc, description): (&'static str, &'static str),
+        endpoint: Endpoint,
+    ) -> Self {
+        Self { method, path, rpc, description, request: Req::json_schema, endpoint }
+    }
+
+    /// The names of the parts of the path.
+    pub(super) fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
+        self.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+    }
+
+    /// The schemas of those fields of the RPC's request that are neither in the path nor in headers.
+    pub(super) fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let mut fields = properties((self.request)(generator));
+        for name in self.path_parameters() {
+            fields.remove(name).or_else(|| fields.remove("name"));
+        }
+        fields.retain(|name, _| !NO_PARAMETERS.contains(&name.as_str()));
+        fields
+    }
+
+    /// The schemas of the parameters of the query string.
+    pub(super) fn parameters(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let mut all = self.fields(generator);
+        all.retain(|name, _| self.endpoint.takes_fields || COMMON_PARAMETERS.contains(&name.as_str()));
+        all.extend(self.endpoint.more_parameters.into_iter().flat_map(|more| properties(more(generator))));
+        // Pictures, embeddings and lists of objects need a body.
+        let is_text = |schema: &Value| schema.get("items").is_none_or(|items| items["type"] == "string");
+        all.retain(|_, schema| is_text(schema) && schema.get("contentEncoding").is_none());
+        all
+    }
+}
+
+pub(super) fn properties(schema: Schema) -> Map<String, Value> {
+    schema.get("properties").and_then(Value::as_object).cloned().unwrap_or_default()
+}

@@ -1,0 +1,114 @@
+//! Every field of every request can be set through REST, in a way that the OpenAPI document describes. The test tries each
+//! parameter and each property of the document, so it covers new calls by itself.
+
+use std::collections::BTreeSet;
+
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage};
+use serde_json::json;
+
+use super::*;
+
+/// A text that is also base64 and hexadecimal.
+const TEXT: &str = "aaaa";
+
+/// Values that satisfy `schema`. Together they have each of its properties and alternatives, and none is a default.
+fn values(document: &Value, schema: &Value) -> Vec<Value> {
+    if let Some(reference) = schema["$ref"].as_str() {
+        return values(document, document.pointer(&reference[1..]).unwrap());
+    }
+    if let Some(alternatives) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
+        return alternatives.iter().flat_map(|schema| values(document, schema)).collect();
+    }
+    if let Some(listed) = schema["enum"].as_array().cloned().or(schema.get("const").map(|one| vec![one.clone()])) {
+        return listed;
+    }
+    let within = |schema, name: &str| values(document, schema).into_iter().map(|v| json!({ name: v })).collect::<Vec<_>>();
+    match schema["type"].as_str().or(schema["type"][0].as_str()).unwrap() {
+        "string" if schema["format"] == "date-time" => vec![json!("2024-05-01T12:00:00Z")],
+        "string" => vec![json!(TEXT)],
+        "integer" => vec![json!(1)],
+        "number" => vec![json!(0.5)],
+        "boolean" => vec![json!(true)],
+        "array" => values(document, &schema["items"]).into_iter().map(|item| json!([item])).collect(),
+        "object" => match schema["properties"].as_object() {
+            Some(properties) => {
+                let all: Vec<_> = properties.iter().flat_map(|(name, schema)| within(schema, name)).collect();
+                // Some properties only count beside another one.
+                let pairs = all.iter().flat_map(|a| all.iter().map(move |b| (a, b))).filter(|_| all.len() < 40);
+                let joined = |(a, b): (&Value, &Value)| [a, b].iter().flat_map(|v| v.as_object().cloned().unwrap()).collect();
+                pairs.map(joined).chain(all.clone()).collect()
+            }
+            None => within(&schema["additionalProperties"], TEXT),
+        },
+        _ => Vec::new(),
+    }
+}
+
+/// Requests to a route, which together have all that the document says of it.
+fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>> {
+    let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
+    let content = &operation["requestBody"]["content"];
+    let bodies = ["application/json", "application/x-ndjson"].iter().filter_map(|kind| content[kind].get("schema"));
+    let bodies: Vec<_> = bodies.flat_map(|schema| values(document, schema)).map(|body| body.to_string()).collect();
+    let mut all: Vec<_> = bodies.iter().map(|body| request(route, "", Some(key)).body(body.clone().into())).collect();
+    for parameter in operation["parameters"].as_array().unwrap() {
+        for value in values(document, &parameter["schema"]) {
+            let (name, value) = (parameter["name"].as_str().unwrap(), value.get(0).unwrap_or(&value));
+            let text = value.as_str().map_or(value.to_string(), str::to_owned);
+            let request = match parameter["in"].as_str() {
+                Some("query") => request(route, &format!("{name}={text}"), Some(key)),
+                Some("header") => request(route, "", Some(key)).header(name, text),
+                _ => request(route, "", Some(key)),
+            };
+            all.push(request.body(bodies.first().cloned().unwrap_or_default().into()));
+        }
+    }
+    all.into_iter().map(Result::unwrap).collect()
+}
+
+/// Adds the full names of the fields of a message, and of those within it. A filter is a text in JSON, of which the
+/// coordinator makes the other fields.
+fn add_fields(message: &MessageDescriptor, names: &mut BTreeSet<String>) {
+    for field in message.fields().filter(|field| message.name() != "Filter" || field.name() == "text") {
+        let field_kind = match field.kind() {
+            Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
+            kind => kind,
+        };
+        names.insert(field.full_name().to_owned());
+        if let Some(inner) = field_kind.as_message().filter(|inner| inner.package_name() == "omma.v1") {
+            add_fields(inner, names);
+        }
+    }
+}
+
+fn remove_set_fields(message: &DynamicMessage, names: &mut BTreeSet<String>) {
+    for field in message.descriptor().fields().filter(|field| message.has_field(field)) {
+        names.remove(field.full_name());
+        let value = message.get_field(&field);
+        let inner = value.as_list().into_iter().flatten().chain(value.as_map().into_iter().flat_map(|map| map.values()));
+        inner.chain([&*value]).filter_map(|value| value.as_message()).for_each(|inner| remove_set_fields(inner, names));
+    }
+}
+
+#[tokio::test]
+async fn every_field_of_every_request_can_be_set() {
+    let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
+    let ((api, arrived), document) = (api(&[&key]), crate::http::openapi::document(&CALLS.routes));
+    let (pool, mut missing) = (DescriptorPool::decode(omma_proto::DESCRIPTORS).unwrap(), Vec::new());
+    let services = pool.services().filter(|service| service.package_name() == "omma.v1");
+    for rpc in services.flat_map(|service| service.methods().collect::<Vec<_>>()) {
+        let (path, mut names) = (format!("/{}/{}", rpc.parent_service().full_name(), rpc.name()), BTreeSet::new());
+        add_fields(&rpc.input(), &mut names);
+        let routes: Vec<_> = CALLS.routes.iter().filter(|route| route.rpc == path).collect();
+        assert!(!routes.is_empty(), "{path} has no route");
+        for request in routes.into_iter().flat_map(|route| requests(&document, route, &key)) {
+            api.clone().oneshot(request).await.unwrap();
+            // A message follows five bytes of gRPC's framing.
+            for message in arrived.lock().drain(..).filter(|(_, bytes)| bytes.len() > 5).map(|(_, bytes)| bytes.slice(5..)) {
+                remove_set_fields(&DynamicMessage::decode(rpc.input(), message).unwrap(), &mut names);
+            }
+        }
+        missing.extend(names.into_iter().map(|name| format!("{}: {name}", rpc.name())));
+    }
+    assert!(missing.is_empty(), "{missing:#?}");
+}
