@@ -4,26 +4,29 @@ use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
-use image::error::{ImageError, ImageFormatHint, UnsupportedError, UnsupportedErrorKind};
 use omma_common::error::{ApiError, Reason};
+use omma_decode::DecodeError;
 
 /// What is wrong with a model, as a part of a sentence.
 pub(super) type Problem = Box<dyn std::error::Error + Send + Sync>;
 
-/// The picture is truncated, contradictory or otherwise damaged.
-pub(super) fn damaged(format: &str, reason: impl Display) -> ApiError {
-    ApiError::new(Reason::InvalidPicture, format!("the {format} picture is damaged: {reason}"))
+/// Why a picture was not decoded.
+pub(super) fn not_decoded(error: DecodeError) -> ApiError {
+    match error {
+        DecodeError::Invalid(message) => ApiError::new(Reason::InvalidPicture, message),
+        DecodeError::Unsupported(message) => ApiError::new(Reason::UnsupportedPicture, message),
+        DecodeError::TooLarge { message, limit: None } => ApiError::new(Reason::PictureTooLarge, message),
+        DecodeError::TooLarge { message, limit: Some((name, limit)) } => {
+            ApiError::new(Reason::PictureTooLarge, message).with_limit(name, limit)
+        }
+        // Only the deadline ends the wait for memory.
+        DecodeError::Cancelled => late(),
+    }
 }
 
-/// The format, or this variant of it, is not supported.
-pub(super) fn unsupported(what: &str) -> ApiError {
-    ApiError::new(Reason::UnsupportedPicture, format!("{what} cannot be read; convert the picture to JPEG or PNG"))
-}
-
-/// As [`unsupported`], from a decoder.
-pub(super) fn unsupported_feature(format: ImageFormatHint, what: String) -> ImageError {
-    let kind = UnsupportedErrorKind::GenericFeature(what);
-    ImageError::Unsupported(UnsupportedError::from_format_and_kind(format, kind))
+/// The pixels of a picture could not be prepared for the model.
+pub(super) fn not_prepared(reason: impl Display) -> ApiError {
+    ApiError::new(Reason::InvalidPicture, format!("the decoded picture is damaged: {reason}"))
 }
 
 pub(super) fn late() -> ApiError {
@@ -50,4 +53,26 @@ pub(super) fn unusable_model(model: &str, problem: impl Display) -> ApiError {
 /// A file of the model cannot be read.
 pub(super) fn unreadable(path: &Path) -> impl Fn(io::Error) -> ApiError {
     move |error| no_encoder(format!("cannot read {}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_decoding_keep_their_kind_message_and_limit() {
+        let too_large = |limit| DecodeError::TooLarge { message: "why".to_owned(), limit };
+        for (error, reason) in [
+            (DecodeError::Invalid("why".to_owned()), Reason::InvalidPicture),
+            (DecodeError::Unsupported("why".to_owned()), Reason::UnsupportedPicture),
+            (too_large(None), Reason::PictureTooLarge),
+        ] {
+            let error = not_decoded(error);
+            assert_eq!((error.reason, error.message.as_str(), error.metadata.len()), (reason, "why", 0));
+        }
+        let error = not_decoded(too_large(Some(("max-picture-pixels", 10_000))));
+        assert_eq!(error.reason, Reason::PictureTooLarge);
+        assert_eq!(error.metadata, [("limit_name", "max-picture-pixels".to_owned()), ("limit", "10000".to_owned())]);
+        assert_eq!(not_decoded(DecodeError::Cancelled).reason, Reason::DeadlineExceeded);
+    }
 }

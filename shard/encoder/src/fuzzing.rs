@@ -2,16 +2,16 @@
 
 use std::sync::LazyLock;
 
+use omma_decode::{Decode, Picture};
 use omma_resize::Resizer;
 
-use super::decode::{Decode, Picture};
 use super::model::{Model, ModelSource};
 
 /// A small limit, so that the fuzzer tries many pictures per second.
 const MAX_PIXELS: u64 = 1 << 18;
 
 fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
-    Decode { max_pixels: MAX_PIXELS, needed, reserve: &mut |_| Ok(()) }.run(bytes).ok()
+    super::picture::decode(Decode { max_pixels: MAX_PIXELS, needed, reserve: &mut |_| Ok(()) }, bytes).ok()
 }
 
 /// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.

@@ -1,6 +1,6 @@
 //! Turns pictures and texts into embeddings.
 //!
-//! `decode` (bytes to pixels) → `preprocess` (pixels to a model's input) → `session` (ONNX Runtime), run by the threads
+//! `omma_decode` (bytes to pixels) → `preprocess` (pixels to a model's input) → `session` (ONNX Runtime), run by the threads
 //! of `batch`. The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their
 //! vector space.
 
@@ -17,35 +17,25 @@ use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS}
 use omma_common::telemetry;
 use tracing::Instrument;
 
-mod animation;
-mod background;
 mod batch;
 mod budget;
 mod calibration;
-mod colours;
-mod decode;
 mod device;
 mod error;
 mod exporter_configs;
-mod extent;
 mod fair_queue;
-mod format;
 #[doc(hidden)]
 pub mod fuzzing;
-mod gif;
-mod heic;
-mod jpeg;
 mod layout;
 mod metrics;
 mod model;
 mod named_colours;
 mod panics;
-mod png;
+mod picture;
 mod preprocess;
 mod preprocessor_config;
 mod priority;
 mod projection;
-mod raw;
 mod readout;
 mod runtime;
 mod session;
@@ -53,23 +43,20 @@ mod single_colour;
 mod text_encoder;
 mod text_tower;
 mod thumbnail;
-mod tiff;
-mod tiff_directory;
 mod transformer;
 mod wait_estimate;
 mod watchdog;
-mod webp;
 mod weights;
 mod words;
 
 pub use batch::{Encoded, EncoderCounters};
 pub use budget::max_picture_memory;
 pub use calibration::{Calibration, ScoreScale};
-pub use decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use device::Device;
 pub use fair_queue::Flow;
 pub use metrics::init as init_metrics;
 pub use model::ModelSource;
+pub use omma_decode::{MAX_DECODE_BYTES_PER_PIXEL, photo_in_raw};
 pub use transformer::{Precision, check_architecture};
 pub use words::{MAX_TEXT_BYTES, TextEmbedding};
 
@@ -79,12 +66,6 @@ use model::{Model, OnnxGraph};
 use runtime::Runtime;
 use session::{Execution, PictureSession};
 use text_encoder::TextEncoder;
-
-/// The largest JPEG of at most `pixels` in a camera raw file, and its orientation. `None` if `file` is no raw file or
-/// has no such JPEG.
-pub fn photo_in_raw(file: &[u8], pixels: u64) -> Option<(&[u8], image::metadata::Orientation)> {
-    raw::is_raw(file).then(|| raw::photo(file, pixels)).flatten()
-}
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const CUDA_BATCH: usize = 32;

@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_MAX_PICTURE_PIXELS;
-
-use super::decode::tests::decode;
+use omma_decode::Decode;
 
 const LIMIT: Duration = Duration::from_secs(1);
 
@@ -37,7 +36,8 @@ pub(super) fn fields(line: &str) -> Vec<String> {
 fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
     let once = || {
         let start = Instant::now();
-        (decode(bytes, DEFAULT_MAX_PICTURE_PIXELS), start.elapsed())
+        let whole = Decode { max_pixels: DEFAULT_MAX_PICTURE_PIXELS, needed: u32::MAX, reserve: &mut |_| Ok(()) };
+        (crate::picture::decode(whole, bytes).map(|picture| picture.pixels), start.elapsed())
     };
     let first = once();
     if first.1 < LIMIT { first } else { once() }

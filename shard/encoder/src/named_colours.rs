@@ -1,8 +1,7 @@
 //! Names the colours that a picture shows, and those that a text asks for: embeddings hardly distinguish colours.
 
 use image::RgbImage;
-
-use super::colours::SrgbConversion;
+use omma_decode::SrgbConversion;
 
 /// The eleven basic colour terms of English (Berlin and Kay, 1969), each with sample colours that people call by this
 /// name. Each term is in a slice of its own, so that [`names`] can return it.

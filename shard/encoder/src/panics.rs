@@ -11,7 +11,12 @@ const MAX_MESSAGE_BYTES: usize = 256;
 
 /// Runs `work`; `None` if it panics. What `work` was changing may then be in any state.
 pub(super) fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
-    with_panic_handler(log_panic, || catch_unwind(AssertUnwindSafe(work)).ok())
+    log_panics(|| catch_unwind(AssertUnwindSafe(work)).ok())
+}
+
+/// Runs `work`, which catches its panics itself, and logs them.
+pub(super) fn log_panics<T>(work: impl FnOnce() -> T) -> T {
+    with_panic_handler(log_panic, work)
 }
 
 /// Logs a panic in place of the default output, at a limited rate: a client can send such a picture without end.

@@ -6,10 +6,9 @@
 //! darkened first: see `single_colour`.
 
 use image::RgbImage;
+use omma_decode::{Extent, Picture};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 
-use super::decode::Picture;
-use super::extent::Extent;
 use super::single_colour;
 
 /// A resizer's buffers are freed after use if they are larger than this.

@@ -4,6 +4,8 @@
 //! indistinguishable grays get different ones. Among dark colours, embeddings hardly depend on the shade. So the model
 //! gets a dark shade of the picture's colour.
 
+use omma_decode::spread;
+
 /// Largest difference within a channel of a picture of a single colour.
 const MAX_DIFFERENCE: u8 = 10;
 
@@ -15,25 +17,6 @@ pub(super) fn darken(pixels: &mut [u8]) {
         let dark = colour.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);
         pixels.as_chunks_mut().0.fill(dark);
     }
-}
-
-/// The largest difference between two values of one channel, and the middle of each channel's values. Stops reading
-/// soon after a difference of `enough`.
-pub(super) fn spread(pixels: &[u8], enough: u8) -> (u8, [u8; 3]) {
-    let (mut least, mut most, mut difference) = ([u8::MAX; 3], [u8::MIN; 3], 0);
-    for some in pixels.as_chunks::<3>().0.chunks(64) {
-        for pixel in some {
-            for channel in 0..3 {
-                least[channel] = pixel[channel].min(least[channel]);
-                most[channel] = pixel[channel].max(most[channel]);
-            }
-        }
-        difference = (0..3).map(|channel| most[channel] - least[channel]).max().unwrap_or(0);
-        if difference >= enough {
-            break;
-        }
-    }
-    (difference, std::array::from_fn(|channel| least[channel].midpoint(most[channel])))
 }
 
 #[cfg(test)]

@@ -1,10 +1,8 @@
 //! Creates thumbnails.
 
 use image::RgbImage;
+use omma_decode::{SrgbConversion, strip_metadata};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
-
-use super::colours::SrgbConversion;
-use super::jpeg::strip_metadata;
 
 /// Pixels on the shorter side of a thumbnail.
 pub(super) const SHORT_SIDE: u32 = 256;

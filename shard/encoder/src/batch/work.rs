@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector::normalise;
+use omma_decode::{Decode, DecodeError};
 use omma_resize::Resizer;
 
 use super::picture::{Decoded, Ticket, Undecoded};
 use super::{Encoded, Infer};
 use crate::budget::Budget;
-use crate::decode::Decode;
-use crate::error::{damaged, late, no_thread};
+use crate::error::{no_thread, not_prepared};
 use crate::fair_queue::{FairQueue, Flow};
 use crate::metrics::{BATCH_PICTURES, DECODE_SECONDS, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 use crate::panics::catch_panic;
@@ -138,14 +138,14 @@ impl Shared {
             reserve: &mut |bytes| {
                 // First, since it could otherwise wait for the memory that it holds itself.
                 drop(share.take());
-                share = Some(worker.pause(|| self.budget.take(bytes, deadline)).ok_or_else(late)?);
+                share = Some(worker.pause(|| self.budget.take(bytes, deadline)).ok_or(DecodeError::Cancelled)?);
                 if bytes > HUGE_PICTURE_BYTES {
                     priority::lower();
                 }
                 Ok(())
             },
         };
-        let picture = decode.run(file)?;
+        let picture = crate::picture::decode(decode, file)?;
         let prepared = catch_panic(|| {
             let input = self.preprocessing.apply(&picture, resizer)?;
             let thumbnail = match with_thumbnail {
@@ -158,7 +158,7 @@ impl Shared {
         prepared.unwrap_or_else(|| Err("the resizer failed".to_owned())).map_err(|reason| {
             // A panic may have left the buffers in any state.
             *resizer = Resizer::new();
-            damaged("decoded", reason)
+            not_prepared(reason)
         })
     }
 

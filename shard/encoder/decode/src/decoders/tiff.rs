@@ -4,18 +4,17 @@
 use std::borrow::Cow;
 use std::io::Cursor;
 
-use omma_common::error::ApiError;
 use tiff::decoder::{ChunkType, Decoder};
 use tiff::tags::{CompressionMethod, Tag};
 
-use super::decode::{MAX_SIDE, TRUNCATED};
-use super::error::{damaged, unsupported};
 use super::jpeg::{End, Markers};
 use super::tiff_directory::{COMPRESSION, Tiff};
+use crate::decode::{MAX_SIDE, TRUNCATED};
+use crate::error::{DecodeError, damaged, unsupported};
 
 mod samples;
 
-pub(super) use samples::Samples;
+pub(crate) use samples::Samples;
 
 /// Most samples per pixel. At most four are used; the decoder decompresses and drops the others.
 const MAX_SAMPLES: u16 = 8;
@@ -27,7 +26,7 @@ const MAX_TABLE_BYTES: usize = 16 << 20;
 
 /// Refuses a TIFF that decompresses to more than twice `max_pixels`. Returns the memory for the largest JPEG inside, in
 /// bytes; 0 if there is none.
-pub(super) fn check(picture: &[u8], max_pixels: u64) -> Result<u64, ApiError> {
+pub(crate) fn check(picture: &[u8], max_pixels: u64) -> Result<u64, DecodeError> {
     // The decoder parses the directory in the same way, and reports what is wrong with it.
     let Ok(mut directory) = Decoder::new(Cursor::new(picture)) else { return Ok(0) };
     let samples = directory.find_tag_unsigned(Tag::SamplesPerPixel).ok().flatten().unwrap_or(1u16);
@@ -59,7 +58,7 @@ fn check_jpegs(
     directory: &mut Decoder<Cursor<&[u8]>>,
     (chunk_width, chunk_height): (u32, u32),
     max_pixels: u64,
-) -> Result<u64, ApiError> {
+) -> Result<u64, DecodeError> {
     let (starts, lengths) = match directory.get_chunk_type() {
         ChunkType::Strip => (Tag::StripOffsets, Tag::StripByteCounts),
         ChunkType::Tile => (Tag::TileOffsets, Tag::TileByteCounts),
@@ -97,7 +96,7 @@ fn check_jpegs(
 
 /// The JPEG in a TIFF with old-style JPEG compression, which may store it in one piece beside the strips. TIFF 6.0,
 /// section 22.
-pub(super) fn old_jpeg(picture: &[u8]) -> Option<&[u8]> {
+pub(crate) fn old_jpeg(picture: &[u8]) -> Option<&[u8]> {
     let directory = *Tiff::of(picture)?.directories().first()?;
     let old = directory.number(COMPRESSION) == Some(6);
     directory.jpegs().next().filter(|_| old)
@@ -156,8 +155,10 @@ mod tests {
         let map: Vec<u8> = (0..3).flat_map(|c| (0..count).flat_map(move |n| colour(n, c).to_le_bytes())).collect();
         let tags = [(256, 16), (257, 16), (258, bits), (262, 3), (273, 8), (278, 16), (279, numbers.len() as u32)];
         let data = [&numbers[..], &map].concat();
-        let mut file =
-            crate::tiff_directory::tests::tiff(&data, &[&[&tags[..], &[(320, 8 + numbers.len() as u32)]].concat()]);
+        let mut file = crate::decoders::tiff_directory::tests::tiff(
+            &data,
+            &[&[&tags[..], &[(320, 8 + numbers.len() as u32)]].concat()],
+        );
         // The last entry is the palette, an array of 16-bit numbers.
         let entry = file.len() - 4 - 12;
         file[entry + 2] = 3;
@@ -165,7 +166,7 @@ mod tests {
         file
     }
 
-    fn decode(picture: &[u8]) -> Result<image::RgbImage, ApiError> {
+    fn decode(picture: &[u8]) -> Result<image::RgbImage, DecodeError> {
         crate::decode::tests::decode(picture, 10_000)
     }
 
@@ -180,7 +181,8 @@ mod tests {
     #[test]
     fn few_bits_of_gray() {
         let tags = [(256, 4), (257, 2), (258, 4), (262, 1), (273, 8), (278, 2), (279, 4)];
-        let pixels = decode(&crate::tiff_directory::tests::tiff(&[0x0F, 0x80, 0xF0, 0x12], &[&tags])).unwrap();
+        let pixels =
+            decode(&crate::decoders::tiff_directory::tests::tiff(&[0x0F, 0x80, 0xF0, 0x12], &[&tags])).unwrap();
         let grays: Vec<u8> = pixels.pixels().map(|pixel| pixel[2]).collect();
         assert_eq!(grays, [0, 255, 136, 0, 255, 0, 17, 34]);
     }
@@ -197,7 +199,7 @@ mod tests {
         let at = 8 + length;
         let tags =
             [(256, 32), (257, 32), (258, 8), (259, 7), (262, 6), (273, at), (277, 3), (278, rows), (279, at + 8)];
-        let mut file = crate::tiff_directory::tests::tiff(&[&jpeg[..], &lists].concat(), &[&tags]);
+        let mut file = crate::decoders::tiff_directory::tests::tiff(&[&jpeg[..], &lists].concat(), &[&tags]);
         let first = file.len() - 4 - 12 * tags.len();
         for entry in [5, 8] {
             file[first + 12 * entry + 4] = 2;
@@ -223,6 +225,9 @@ mod tests {
         let mut jpeg = Vec::new();
         image::RgbImage::new(8, 8).write_with_encoder(image::codecs::jpeg::JpegEncoder::new(&mut jpeg)).unwrap();
         let tags = [(256, 8), (257, 8), (259, 6), (262, 6), (513, 8), (514, jpeg.len() as u32)];
-        assert_eq!(decode(&crate::tiff_directory::tests::tiff(&jpeg, &[&tags])).unwrap().dimensions(), (8, 8));
+        assert_eq!(
+            decode(&crate::decoders::tiff_directory::tests::tiff(&jpeg, &[&tags])).unwrap().dimensions(),
+            (8, 8)
+        );
     }
 }

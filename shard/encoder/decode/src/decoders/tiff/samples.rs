@@ -12,8 +12,8 @@ use tiff::tags::Tag;
 use tiff::{TiffError, TiffResult};
 
 use crate::colours::ycbcr_to_rgb;
+use crate::decoders::tiff_directory::{BITS, Directory, ORIENTATION, PHOTOMETRIC, SAMPLES, Tiff};
 use crate::error::unsupported_feature;
-use crate::tiff_directory::{BITS, Directory, ORIENTATION, PHOTOMETRIC, SAMPLES, Tiff};
 
 /// What a pixel's samples mean.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,11 +5,11 @@ use heic_rs::{DecodeOptions, Error, PixelLayout};
 use image::error::{DecodingError, ImageError, ImageFormatHint};
 use image::{ColorType, ImageDecoder, ImageResult};
 
-use super::error::unsupported_feature;
+use crate::error::unsupported_feature;
 
 /// Memory that the decoder needs per coded pixel, in bytes: three planes of 16 bits, two of them smaller in most
 /// pictures, and data about its blocks.
-pub(super) const BYTES_PER_PIXEL: u64 = 7;
+pub(crate) const BYTES_PER_PIXEL: u64 = 7;
 /// Most tiles of a grid; phones use about 200.
 const MAX_TILES: usize = 1024;
 /// Most bytes that are read of a parameter set: its size is among the first.
@@ -18,18 +18,18 @@ const MAX_PARAMETER_BYTES: usize = 256;
 const SEQUENCE_PARAMETERS: u8 = 33;
 
 /// A HEIC file whose boxes have been read.
-pub(super) struct HeicDecoder<'a> {
+pub(crate) struct HeicDecoder<'a> {
     file: &'a [u8],
     /// Width and height of the upright picture.
     size: (u32, u32),
     alpha: bool,
     profile: Option<&'a [u8]>,
     /// Number of coded pixels in all pictures of the grid, from their own headers.
-    pub(super) coded: u64,
+    pub(crate) coded: u64,
 }
 
 impl<'a> HeicDecoder<'a> {
-    pub(super) fn new(file: &'a [u8]) -> heic_rs::Result<Self> {
+    pub(crate) fn new(file: &'a [u8]) -> heic_rs::Result<Self> {
         let (info, context) = (heic_rs::probe(file)?, Context::open(file)?);
         let mut coded = coded(&context, info.primary_item)?;
         if let Some(alpha) = context.alpha_item(info.primary_item)? {
@@ -130,7 +130,7 @@ fn exp_golomb(bits: &mut impl Iterator<Item = u64>) -> Option<u64> {
     Some((1 << zeros) - 1 + read(bits, zeros)?)
 }
 
-pub(super) fn refusal(error: Error) -> ImageError {
+pub(crate) fn refusal(error: Error) -> ImageError {
     let format = ImageFormatHint::Name("HEIC".into());
     match error {
         Error::Unsupported(what) => unsupported_feature(format, what.to_owned()),

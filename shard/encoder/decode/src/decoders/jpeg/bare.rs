@@ -7,7 +7,7 @@ const EXIF: &[u8] = b"Exif\0\0";
 
 /// Returns `jpeg` with nothing but its pixels. `None` if it is to be rotated, or is of an unusual kind: supported are
 /// baseline and progressive JPEGs of one or three 8-bit components.
-pub(crate) fn strip_metadata(jpeg: &[u8]) -> Option<Vec<u8>> {
+pub fn strip_metadata(jpeg: &[u8]) -> Option<Vec<u8>> {
     let mut rest = jpeg.strip_prefix(b"\xFF\xD8")?;
     let mut stripped = b"\xFF\xD8".to_vec();
     loop {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::io::Read;
 
-use super::colours::MAX_PROFILE_BYTES;
+use crate::colours::MAX_PROFILE_BYTES;
 
 /// Bytes of the signature, before the first chunk.
 const SIGNATURE_BYTES: usize = 8;
@@ -21,7 +21,7 @@ fn chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
 }
 
 /// The colour profile in the data of its chunk. `None` if it is damaged or too large.
-pub(super) fn inflate(chunk: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn inflate(chunk: &[u8]) -> Option<Vec<u8>> {
     // The name ends with a zero. The compression method follows, of which there is only one.
     let packed = chunk.get(chunk.iter().position(|&byte| byte == 0)? + 2..)?;
     let mut profile = Vec::new();
@@ -42,7 +42,7 @@ fn lacks_end(mut rest: &[u8]) -> bool {
 
 /// Returns `png` without the unwanted chunks before its pixels, and with a final chunk; borrows it if nothing changes.
 /// Invalid chunks stay, for the decoder to refuse. Also returns the data of the first colour profile.
-pub(super) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
+pub(crate) fn without_metadata(png: &[u8]) -> (Cow<'_, [u8]>, Option<&[u8]>) {
     let mut rest = png.get(SIGNATURE_BYTES..).unwrap_or_default();
     let (mut kept, mut profile) = (None::<Vec<u8>>, None);
     while let Some((kind, size)) = chunk(rest)

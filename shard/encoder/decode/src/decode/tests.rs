@@ -2,10 +2,9 @@ use image::{ImageFormat, Rgb};
 use proptest::prelude::*;
 
 use super::*;
-use crate::error::late;
 
 /// The pixels of `picture` at its full size.
-pub(crate) fn decode(picture: &[u8], max_pixels: u64) -> Result<RgbImage, ApiError> {
+pub(crate) fn decode(picture: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeError> {
     Decode { max_pixels, needed: u32::MAX, reserve: &mut |_| Ok(()) }.run(picture).map(|picture| picture.pixels)
 }
 
@@ -39,8 +38,7 @@ fn eight_bits_of_sixteen() {
 #[test]
 fn limits_are_checked_before_pixels_are_decoded() {
     let error = decode(&encoded(sample(101, 100), ImageFormat::Png), MAX_PIXELS).unwrap_err();
-    assert_eq!(error.reason, Reason::PictureTooLarge);
-    assert_eq!(error.metadata, [("limit_name", "max-picture-pixels".to_owned()), ("limit", "10000".to_owned())]);
+    assert!(matches!(error, DecodeError::TooLarge { limit: Some(("max-picture-pixels", 10_000)), .. }), "{error:?}");
 }
 
 #[test]
@@ -104,12 +102,12 @@ fn reserved_bytes(picture: &[u8]) -> Result<u64, String> {
     let mut reserved_bytes = Vec::new();
     let reserve = &mut |bytes: u64| {
         reserved_bytes.push(bytes);
-        Err(late())
+        Err(DecodeError::Cancelled)
     };
     let refused = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, reserve }.run(picture).err().unwrap();
     match reserved_bytes[..] {
-        [bytes] if refused.reason == Reason::DeadlineExceeded => Ok(bytes),
-        _ => Err(refused.message),
+        [bytes] if refused == DecodeError::Cancelled => Ok(bytes),
+        _ => Err(refused.to_string()),
     }
 }
 
@@ -123,7 +121,7 @@ fn memory_is_reserved_before_pixels_are_decoded() {
 
 #[test]
 fn an_oversized_frame_is_not_decoded() {
-    let damaged = damaged("WebP", "a frame of 16383 x 16383 pixels is on a canvas of 1 x 1").message;
+    let damaged = damaged("WebP", "a frame of 16383 x 16383 pixels is on a canvas of 1 x 1").to_string();
     for (i, bomb) in webp::tests::bombs().iter().enumerate() {
         assert_eq!(reserved_bytes(bomb).as_ref(), Err(&damaged), "{i}");
     }
@@ -135,7 +133,7 @@ fn the_limits_apply_to_the_frame_of_a_gif() {
     assert!(reserved_bytes(&gif((101, 100))).unwrap_err().contains("101 x 100 pixels"));
     assert_eq!(reserved_bytes(&gif((100, 100))), Ok(7 + 50_000));
     // The decoder gets no more memory than reserved; the frame has fewer pixels than it declares.
-    assert_eq!(decode(&gif((100, 100)), MAX_PIXELS).unwrap_err().reason, Reason::InvalidPicture);
+    assert!(matches!(decode(&gif((100, 100)), MAX_PIXELS), Err(DecodeError::Invalid(_))));
     let small = encoded(sample(40, 30), ImageFormat::Gif);
     assert_eq!(decode(&small, MAX_PIXELS).unwrap().dimensions(), (40, 30));
 }

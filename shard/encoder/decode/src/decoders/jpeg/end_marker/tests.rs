@@ -5,7 +5,7 @@ use super::super::{JpegDecoder, Markers};
 use super::*;
 
 /// A progressive JPEG of 160 x 120 pixels in ten scans, as film scanners and websites make them.
-const PROGRESSIVE: &[u8] = include_bytes!("passes.jpg");
+const PROGRESSIVE: &[u8] = include_bytes!("../passes.jpg");
 const TRAILER: &[u8] = b"\0\0\0\x18ftypmp42\0\0\0\0isommp42\xFF\xE1\x12\x34\xFF\xDA\0\x08moov\xFF\xC4";
 
 fn baseline() -> Vec<u8> {

@@ -131,5 +131,4 @@ pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: Scans) -> End {
 }
 
 #[cfg(test)]
-#[path = "end_marker_tests.rs"]
 mod tests;

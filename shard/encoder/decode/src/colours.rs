@@ -12,7 +12,8 @@ const MAX_INVISIBLE_CHANGE: u8 = 4;
 
 /// Conversion of a picture's colours to sRGB.
 #[derive(Clone)]
-pub(super) enum SrgbConversion {
+pub enum SrgbConversion {
+    /// From the RGB of a profile.
     Rgb(Arc<Transform8BitExecutor>),
     /// The new value of each gray value.
     Gray(Box<[u8; 256]>),
@@ -41,7 +42,7 @@ impl SrgbConversion {
     }
 
     /// Converts `pixels`, three bytes each, to sRGB.
-    pub(super) fn apply(&self, pixels: &mut [u8]) {
+    pub fn apply(&self, pixels: &mut [u8]) {
         match self {
             Self::Gray(table) => pixels.iter_mut().for_each(|value| *value = table[usize::from(*value)]),
             Self::Rgb(transform) => {
@@ -140,7 +141,7 @@ mod tests {
                 let at = at % profile.len();
                 profile[at] = value;
             }
-            if let Some(colours) = crate::panics::catch_panic(|| SrgbConversion::of(&profile, false)).flatten() {
+            if let Some(colours) = crate::decode::catch_panic(|| SrgbConversion::of(&profile, false)).flatten() {
                 colours.apply(&mut [1, 2, 3, 4, 5, 6]);
             }
         }

@@ -7,9 +7,9 @@ mod bare;
 mod decoder;
 mod end_marker;
 
-pub(super) use bare::strip_metadata;
-pub(super) use decoder::JpegDecoder;
-pub(super) use end_marker::End;
+pub use bare::strip_metadata;
+pub(crate) use decoder::JpegDecoder;
+pub(crate) use end_marker::End;
 use end_marker::Scans;
 
 /// Size of a coefficient in bytes. The decoder may keep one per pixel and component until the last scan.
@@ -21,7 +21,7 @@ const MAX_UNIT_SIDE: u64 = 32;
 
 /// Properties of a JPEG, from its markers.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Markers {
+pub(crate) struct Markers {
     /// Where the compressed data ends. The decoder is lenient and fills missing parts with gray, but a half-gray
     /// picture has the wrong neighbours in a search.
     pub end: End,
@@ -32,7 +32,7 @@ pub(super) struct Markers {
 }
 
 impl Markers {
-    pub(super) fn of(jpeg: &[u8]) -> Self {
+    pub(crate) fn of(jpeg: &[u8]) -> Self {
         match Header::of(jpeg) {
             Some((Header { progressive, components, scan_components, size }, scan, rest)) => {
                 let mut scans = Scans::new(progressive, components);
@@ -45,14 +45,14 @@ impl Markers {
     }
 
     /// Memory that the decoder holds beside the pixels, in bytes.
-    pub(super) fn extra_bytes(&self, (width, height): (u32, u32)) -> u64 {
+    pub(crate) fn extra_bytes(&self, (width, height): (u32, u32)) -> u64 {
         let padded = |side: u32| u64::from(side).next_multiple_of(MAX_UNIT_SIDE);
         if self.keeps_coefficients { padded(width) * padded(height) * MAX_COMPONENTS * COEFFICIENT_BYTES } else { 0 }
     }
 }
 
 /// Width and height, if the decoder can read the header of `jpeg`.
-pub(super) fn size(jpeg: &[u8]) -> Option<(u32, u32)> {
+pub(crate) fn size(jpeg: &[u8]) -> Option<(u32, u32)> {
     Header::of(jpeg).map(|(header, ..)| header.size).filter(|(width, height)| *width > 0 && *height > 0)
 }
 
@@ -125,7 +125,7 @@ fn next_marker(bytes: &[u8]) -> Option<(u8, &[u8])> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
     const TABLES: &[u8] = &[0xFF, 0xDB, 0, 3, 0];

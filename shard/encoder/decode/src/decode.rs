@@ -5,21 +5,21 @@
 //! Transparent pixels get a background, and of an animation the first frame with visible content is returned.
 
 use std::io::Cursor;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use image::error::{ImageError, LimitErrorKind};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, Limits, RgbImage, codecs};
-use omma_common::error::{ApiError, Reason};
 use omma_resize::read_reduced;
 
+use super::animation;
 use super::background::flatten_alpha;
 use super::colours::SrgbConversion;
-use super::error::{damaged, unsupported};
+use super::decoders::heic::HeicDecoder;
+use super::decoders::{gif, heic, jpeg, png, raw, tiff, webp};
+use super::error::{DecodeError, damaged, unsupported};
 use super::extent::Extent;
 use super::format::{Format, detect_format};
-use super::heic::HeicDecoder;
-use super::panics::catch_panic;
-use super::{animation, gif, heic, jpeg, png, raw, tiff, webp};
 
 /// Memory that a decoder may need beside its pixels, in bytes: tables, rows, metadata.
 pub(super) const WORKING_MEMORY: u64 = 64 << 20;
@@ -40,7 +40,7 @@ const REDUCED_BYTES_PER_PIXEL: u64 = 12;
 pub(super) const MAX_SIDE: u32 = 1 << 17;
 
 /// A decoded picture.
-pub(super) struct Picture {
+pub struct Picture {
     /// Upright, in the colours of the file.
     pub pixels: RgbImage,
     /// Conversion to sRGB; `None` if none is needed. Resizing comes first, so that it converts fewer pixels.
@@ -50,26 +50,30 @@ pub(super) struct Picture {
 }
 
 /// What a caller allows and needs of a picture.
-pub(super) struct Decode<'a> {
+pub struct Decode<'a> {
     /// Most pixels: width times height, from the header.
     pub max_pixels: u64,
     /// Pixels needed on the shorter side. A JPEG with several times as many is decoded at a reduced size.
     pub needed: u32,
     /// Reserves the memory that the picture needs, in bytes, before it is used. A second call replaces the first
     /// reservation.
-    pub reserve: &'a mut dyn FnMut(u64) -> Result<(), ApiError>,
+    pub reserve: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
 }
 
 impl Decode<'_> {
-    /// Decodes `picture`, whose format is detected from its bytes. A panic in a decoder becomes an error.
-    pub(super) fn run(mut self, picture: &[u8]) -> Result<Picture, ApiError> {
+    /// Decodes `picture`, whose format is detected from its bytes. A panic in a decoder becomes an error; the panic
+    /// hook still sees it.
+    ///
+    /// # Errors
+    /// If the picture is damaged, not supported or too large, or if `reserve` fails.
+    pub fn run(mut self, picture: &[u8]) -> Result<Picture, DecodeError> {
         let format = detect_format(picture)?;
         // Nothing that the closure may leave half done is used after a panic.
         catch_panic(|| self.decode(format, picture))
             .unwrap_or_else(|| Err(damaged(format.name(), "its decoder failed")))
     }
 
-    fn decode(&mut self, format: Format, picture: &[u8]) -> Result<Picture, ApiError> {
+    fn decode(&mut self, format: Format, picture: &[u8]) -> Result<Picture, DecodeError> {
         let reader = Cursor::new(picture);
         let error = |e| from_image(format, e);
         let mut animated = false;
@@ -125,7 +129,7 @@ impl Decode<'_> {
         Ok(Picture { pixels: upright(pixels, orientation), colours, extent })
     }
 
-    fn jpeg(&mut self, picture: &[u8]) -> Result<Decoded, ApiError> {
+    fn jpeg(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let format = Format::Jpeg;
         let markers = jpeg::Markers::of(picture);
         let (whole, strict) = markers.end.terminated(picture).ok_or_else(|| damaged(format.name(), TRUNCATED))?;
@@ -135,8 +139,8 @@ impl Decode<'_> {
             return Ok(decoded);
         }
         let extra_bytes = extra_bytes + decoder.extra_bytes();
-        self.pixels(format, decoder, extra_bytes).map_err(|error| match error.reason {
-            Reason::InvalidPicture if strict => damaged(format.name(), TRUNCATED),
+        self.pixels(format, decoder, extra_bytes).map_err(|error| match error {
+            DecodeError::Invalid(_) if strict => damaged(format.name(), TRUNCATED),
             _ => error,
         })
     }
@@ -149,7 +153,7 @@ impl Decode<'_> {
         jpeg: &[u8],
         decoder: &mut jpeg::JpegDecoder<'_>,
         extra_bytes: u64,
-    ) -> Result<Option<Decoded>, ApiError> {
+    ) -> Result<Option<Decoded>, DecodeError> {
         let (width, height) = decoder.dimensions();
         // A sixth more than needed keeps embeddings close enough to those of the full picture.
         let min_side = self.needed.saturating_add(self.needed / 6);
@@ -167,7 +171,7 @@ impl Decode<'_> {
         }))
     }
 
-    fn heic(&mut self, picture: &[u8]) -> Result<Decoded, ApiError> {
+    fn heic(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let decoder = HeicDecoder::new(picture).map_err(|e| from_image(Format::Heic, heic::refusal(e)))?;
         self.check_size(Format::Heic, decoder.dimensions())?;
         if decoder.coded > self.max_pixels.saturating_mul(2) {
@@ -177,7 +181,7 @@ impl Decode<'_> {
         self.pixels(Format::Heic, decoder, extra_bytes)
     }
 
-    fn raw(&mut self, picture: &[u8]) -> Result<Decoded, ApiError> {
+    fn raw(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let without = || unsupported("a camera raw file without a large preview");
         let (photo, declared) = raw::photo(picture, self.max_pixels).ok_or_else(without)?;
         let decoded = self.jpeg(photo)?;
@@ -186,7 +190,7 @@ impl Decode<'_> {
         Ok(Decoded { orientation, ..decoded })
     }
 
-    fn tiff(&mut self, picture: &[u8]) -> Result<Decoded, ApiError> {
+    fn tiff(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let format = Format::Tiff;
         let error = |e| from_image(format, e);
         if let Some(old) = tiff::old_jpeg(picture) {
@@ -209,7 +213,7 @@ impl Decode<'_> {
         format: Format,
         mut decoder: impl ImageDecoder,
         extra_bytes: u64,
-    ) -> Result<Decoded, ApiError> {
+    ) -> Result<Decoded, DecodeError> {
         self.check_size(format, decoder.dimensions())?;
         let error = |e| from_image(format, e);
         let mut limits = Limits::default();
@@ -234,24 +238,33 @@ impl Decode<'_> {
     }
 
     /// Checks the size in the header.
-    fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), ApiError> {
+    fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), DecodeError> {
         let limit = self.max_pixels;
-        let too_large = |message: String| ApiError::new(Reason::PictureTooLarge, message);
+        let too_large = |message, name, limit| DecodeError::TooLarge { message, limit: Some((name, limit)) };
         match area((width, height)) {
             0 => Err(damaged(format.name(), format!("it declares {width} x {height} pixels"))),
-            pixels if pixels > limit => Err(too_large(format!(
-                "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
+            pixels if pixels > limit => Err(too_large(
+                format!(
+                    "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
                  it smaller, or raise its --max-picture-pixels (and --max-decode-memory-mib)"
-            ))
-            .with_limit("max-picture-pixels", limit)),
+                ),
+                "max-picture-pixels",
+                limit,
+            )),
             // No camera or scanner makes such pictures.
-            _ if width.max(height) > MAX_SIDE => Err(too_large(format!(
-                "the picture says that it is {width} x {height}; no side may be longer than {MAX_SIDE} pixels"
-            ))
-            .with_limit("picture side", MAX_SIDE)),
+            _ if width.max(height) > MAX_SIDE => Err(too_large(
+                format!("the picture says that it is {width} x {height}; no side may be longer than {MAX_SIDE} pixels"),
+                "picture side",
+                u64::from(MAX_SIDE),
+            )),
             _ => Ok(()),
         }
     }
+}
+
+/// Runs `work`; `None` if it panics. What `work` was changing may then be in any state.
+pub(super) fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
+    catch_unwind(AssertUnwindSafe(work)).ok()
 }
 
 fn area((width, height): (u32, u32)) -> u64 {
@@ -291,21 +304,22 @@ fn upright(pixels: RgbImage, orientation: Orientation) -> RgbImage {
     upright.into_rgb8()
 }
 
-fn from_image(format: Format, error: ImageError) -> ApiError {
+fn from_image(format: Format, error: ImageError) -> DecodeError {
     let name = format.name();
     // Shortened, as the message may quote the file.
     let short =
         |e: &dyn std::fmt::Display| -> String { e.to_string().chars().filter(|c| !c.is_control()).take(200).collect() };
     match error {
-        ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => ApiError::new(
-            Reason::PictureTooLarge,
-            format!("the {name} picture needs more memory to decode than is allowed; save it as a plain JPEG or PNG"),
-        ),
+        ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => DecodeError::TooLarge {
+            message: format!(
+                "the {name} picture needs more memory to decode than is allowed; save it as a plain JPEG or PNG"
+            ),
+            limit: None,
+        },
         ImageError::Unsupported(e) => unsupported(&format!("this kind of {name} ({})", short(&e))),
         other => damaged(name, short(&other)),
     }
 }
 
 #[cfg(test)]
-#[path = "decode_tests.rs"]
 pub(super) mod tests;

@@ -52,7 +52,7 @@ fn animated_frame_size(content: &[u8]) -> Option<(u32, u32)> {
 }
 
 /// Size of a frame that exceeds `canvas`: the picture's own, or one of the first `frames` of an animation.
-pub(super) fn oversized_frame(webp: &[u8], canvas: (u32, u32), frames: usize) -> Option<(u32, u32)> {
+pub(crate) fn oversized_frame(webp: &[u8], canvas: (u32, u32), frames: usize) -> Option<(u32, u32)> {
     let all = || chunks(webp.get(HEADER_BYTES..).unwrap_or_default());
     let animated = all().filter(|(kind, _)| kind == b"ANMF").take(frames);
     let mut sizes =
@@ -61,7 +61,7 @@ pub(super) fn oversized_frame(webp: &[u8], canvas: (u32, u32), frames: usize) ->
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn chunk(kind: &[u8; 4], content: &[u8]) -> Vec<u8> {

@@ -25,7 +25,7 @@ const MAX_JPEG_STARTS: usize = 64;
 const MAX_HEADER_BYTES: usize = 1 << 18;
 
 /// Whether `picture` is a camera raw file.
-pub(super) fn is_raw(picture: &[u8]) -> bool {
+pub(crate) fn is_raw(picture: &[u8]) -> bool {
     let Some(tiff) = Tiff::of(picture) else { return has_raw_signature(picture) };
     has_raw_signature(picture) || picture.get(8..10) == Some(b"CR") || tiff.directories().iter().any(has_sensor_data)
 }
@@ -41,7 +41,7 @@ fn has_sensor_data(directory: &Directory<'_>) -> bool {
 }
 
 /// The photo in `picture`: its largest JPEG of at most `pixels`, and the orientation that the file declares.
-pub(super) fn photo(picture: &[u8], pixels: u64) -> Option<(&[u8], Orientation)> {
+pub(crate) fn photo(picture: &[u8], pixels: u64) -> Option<(&[u8], Orientation)> {
     let directories = Tiff::of(picture).map(Tiff::directories).unwrap_or_default();
     let orientation =
         directories.first().and_then(|first| Orientation::from_exif(first.number(ORIENTATION)?.try_into().ok()?));

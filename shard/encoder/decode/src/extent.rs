@@ -5,7 +5,7 @@ use image::metadata::Orientation;
 
 /// Size and position of a picture that was decoded at a reduced size.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Extent {
+pub struct Extent {
     /// Width and height of the full picture.
     pub size: (u32, u32),
     /// Its sides were divided by this.
@@ -17,7 +17,7 @@ pub(super) struct Extent {
 impl Extent {
     /// A picture of `size` whose sides were divided by `divisor`, after it was turned by `orientation`: partly covered
     /// pixels on the right or at the bottom move to another side.
-    pub(super) fn new((width, height): (u32, u32), divisor: u32, orientation: Orientation) -> Self {
+    pub fn new((width, height): (u32, u32), divisor: u32, orientation: Orientation) -> Self {
         let missing = |side: u32| f64::from(side.div_ceil(divisor)) - f64::from(side) / f64::from(divisor);
         let (right, below) = (missing(width), missing(height));
         let (size, start) = match orientation {

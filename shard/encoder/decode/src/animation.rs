@@ -9,9 +9,9 @@ use image::{AnimationDecoder, Frames, ImageDecoder, Limits, RgbImage, RgbaImage}
 
 use super::background::flatten_alpha;
 use super::decode::WORKING_MEMORY;
+use super::decoders::{png, webp};
 use super::format::Format;
-use super::single_colour::spread;
-use super::{png, webp};
+use super::spread::spread;
 
 /// Least difference between two values of one channel in a frame that shows something. In a fade-in, a third of the way
 /// is enough for the model to see the whole picture.

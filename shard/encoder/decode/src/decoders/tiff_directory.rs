@@ -7,13 +7,13 @@ const MAX_DIRECTORIES: usize = 32;
 /// Bytes of an entry: tag, type, count, and the values or their offset.
 const ENTRY_BYTES: usize = 12;
 
-pub(super) const BITS: u16 = 258;
-pub(super) const COMPRESSION: u16 = 259;
-pub(super) const PHOTOMETRIC: u16 = 262;
-pub(super) const STRIPS: u16 = 273;
-pub(super) const ORIENTATION: u16 = 274;
-pub(super) const SAMPLES: u16 = 277;
-pub(super) const STRIP_BYTES: u16 = 279;
+pub(crate) const BITS: u16 = 258;
+pub(crate) const COMPRESSION: u16 = 259;
+pub(crate) const PHOTOMETRIC: u16 = 262;
+pub(crate) const STRIPS: u16 = 273;
+pub(crate) const ORIENTATION: u16 = 274;
+pub(crate) const SAMPLES: u16 = 277;
+pub(crate) const STRIP_BYTES: u16 = 279;
 const SUB_DIRECTORIES: u16 = 330;
 const JPEG: u16 = 513;
 const JPEG_BYTES: u16 = 514;
@@ -22,21 +22,21 @@ const PANASONIC_JPEG: u16 = 0x2E;
 
 /// A TIFF and its byte order. The version number is not checked, since raw files have others.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Tiff<'a> {
+pub(crate) struct Tiff<'a> {
     bytes: &'a [u8],
     big_endian: bool,
 }
 
 /// A directory: its offset and number of entries.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Directory<'a> {
+pub(crate) struct Directory<'a> {
     file: Tiff<'a>,
     at: usize,
     entries: usize,
 }
 
 impl<'a> Tiff<'a> {
-    pub(super) fn of(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn of(bytes: &'a [u8]) -> Option<Self> {
         let big_endian = match bytes.get(..2)? {
             b"II" => false,
             b"MM" => true,
@@ -60,7 +60,7 @@ impl<'a> Tiff<'a> {
     }
 
     /// All directories: the first one, its successors and their subdirectories, each once.
-    pub(super) fn directories(self) -> Vec<Directory<'a>> {
+    pub(crate) fn directories(self) -> Vec<Directory<'a>> {
         let mut found: Vec<Directory<'a>> = Vec::new();
         let mut offsets = std::collections::VecDeque::from_iter(self.offset(4));
         while let Some(at) = offsets.pop_front()
@@ -91,7 +91,7 @@ impl<'a> Directory<'a> {
     }
 
     /// Offset of the value of `tag`, if it fits into the entry.
-    pub(super) fn value_offset(&self, tag: u16) -> Option<usize> {
+    pub(crate) fn value_offset(&self, tag: u16) -> Option<usize> {
         self.entry(tag).map(|at| at + 8)
     }
 
@@ -110,7 +110,7 @@ impl<'a> Directory<'a> {
     }
 
     /// The values of `tag`; none if it is missing or has no integers.
-    pub(super) fn numbers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
+    pub(crate) fn numbers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
         let (values, size) = self.values(tag).unwrap_or((&[], 1));
         let file = Tiff { bytes: values, ..self.file };
         (0..values.len() / size).filter_map(move |n| match size {
@@ -121,12 +121,12 @@ impl<'a> Directory<'a> {
     }
 
     /// The first value of `tag`.
-    pub(super) fn number(&self, tag: u16) -> Option<u32> {
+    pub(crate) fn number(&self, tag: u16) -> Option<u32> {
         self.numbers(tag).next()
     }
 
     /// The JPEGs that the directory lists and that are stored in one piece.
-    pub(super) fn jpegs(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    pub(crate) fn jpegs(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let piece = |start: u16, length: u16| {
             let (start, length) = (self.number(start)?, self.number(length)?);
             let start = usize::try_from(start).ok()?;
@@ -143,7 +143,7 @@ impl<'a> Directory<'a> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use proptest::prelude::*;
 
     use super::*;

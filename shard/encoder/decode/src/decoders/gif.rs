@@ -6,7 +6,7 @@ const EXTENSION: u8 = 0x21;
 const IMAGE: u8 = 0x2C;
 
 /// Width and height of the first frame, and what follows its marker. `None` if there is none, or invalid data before.
-pub(super) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
+pub(crate) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
     let (header, rest) = gif.split_at_checked(HEADER_BYTES)?;
     let frame = next_frame(rest.get(colour_table_bytes(header[10])..)?)?;
     let &[a, b, c, d] = frame.get(4..8)? else { return None };
@@ -14,7 +14,7 @@ pub(super) fn first_frame(gif: &[u8]) -> Option<((u32, u32), &[u8])> {
 }
 
 /// Whether another frame follows `frame`, which begins behind its marker.
-pub(super) fn has_next_frame(frame: &[u8]) -> bool {
+pub(crate) fn has_next_frame(frame: &[u8]) -> bool {
     let next = || {
         // Position and size, flags, an optional colour table, the code size.
         let data = frame.get(10 + colour_table_bytes(*frame.get(8)?)..)?;
@@ -52,7 +52,7 @@ fn skip_sub_blocks(mut rest: &[u8]) -> Option<&[u8]> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
 
     /// A GIF whose frame declares the size `frame` and has no pixels.

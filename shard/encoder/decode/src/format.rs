@@ -1,10 +1,8 @@
 //! Detects the format of a picture from its first bytes. File names and media types are ignored, since they are often
 //! wrong.
 
-use omma_common::error::{ApiError, Reason};
-
-use super::error::unsupported;
-use super::raw;
+use super::decoders::raw;
+use super::error::{DecodeError, unsupported};
 
 /// A format that can be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,7 +74,7 @@ const BRANDS: [(&[&[u8; 4]], Detected); 3] = [
 ];
 
 /// Returns the format of `picture`, or an error if it is unknown or not supported.
-pub(super) fn detect_format(picture: &[u8]) -> Result<Format, ApiError> {
+pub(super) fn detect_format(picture: &[u8]) -> Result<Format, DecodeError> {
     if picture.starts_with(b"RIFF") && picture.get(8..12) == Some(b"WEBP") {
         return Ok(Format::WebP);
     }
@@ -86,7 +84,7 @@ pub(super) fn detect_format(picture: &[u8]) -> Result<Format, ApiError> {
     let signed = SIGNATURES.iter().find(|(signature, _)| picture.starts_with(signature)).map(|(_, format)| *format);
     let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, BMP, TIFF and raw files \
                    of cameras are accepted";
-    let format = signed.or_else(|| branded(picture)).ok_or_else(|| ApiError::new(Reason::InvalidPicture, unknown))?;
+    let format = signed.or_else(|| branded(picture)).ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
 }
 
@@ -104,17 +102,16 @@ mod tests {
 
     #[test]
     fn decodable_known_and_unknown_formats() {
-        let detected = |picture: &[u8]| detect_format(picture).map_err(|error| (error.reason, error.message));
-        assert_eq!(detected(b"RIFF\x10\0\0\0WEBPVP8 "), Ok(Format::WebP));
-        assert_eq!(detected(b"\xFF\xD8\xFF\xE0"), Ok(Format::Jpeg));
-        let unsupported = |what: &str| Err((Reason::UnsupportedPicture, unsupported(what).message));
-        assert_eq!(detected(b"\0\0\0\x1Cftypavif\0\0\0\0"), unsupported("AVIF"));
-        assert_eq!(detected(b"\0\0\0\x18ftypmif1\0\0\0\0mif1heic\0\0"), Ok(Format::Heic));
-        assert_eq!(detected(b"\0\0\0\x10ftypmif1\0\0\0\0mif1heic\0\0"), unsupported("HEIF"));
-        assert_eq!(detected(b"IIU\0\x18\0\0\0"), Ok(Format::Raw));
-        assert_eq!(detected(b"<svg xmlns"), unsupported("SVG"));
+        assert_eq!(detect_format(b"RIFF\x10\0\0\0WEBPVP8 "), Ok(Format::WebP));
+        assert_eq!(detect_format(b"\xFF\xD8\xFF\xE0"), Ok(Format::Jpeg));
+        let unsupported = |what: &str| Err(unsupported(what));
+        assert_eq!(detect_format(b"\0\0\0\x1Cftypavif\0\0\0\0"), unsupported("AVIF"));
+        assert_eq!(detect_format(b"\0\0\0\x18ftypmif1\0\0\0\0mif1heic\0\0"), Ok(Format::Heic));
+        assert_eq!(detect_format(b"\0\0\0\x10ftypmif1\0\0\0\0mif1heic\0\0"), unsupported("HEIF"));
+        assert_eq!(detect_format(b"IIU\0\x18\0\0\0"), Ok(Format::Raw));
+        assert_eq!(detect_format(b"<svg xmlns"), unsupported("SVG"));
         for bytes in [b"".as_slice(), b"\xFF", b"\xFF\xD8", b"RIFF\x10\0\0\0WAVE", b"<html>", b"\0\0\0\x1Cftypisom"] {
-            assert_eq!(detected(bytes).map_err(|(reason, _)| reason), Err(Reason::InvalidPicture), "{bytes:?}");
+            assert!(matches!(detect_format(bytes), Err(DecodeError::Invalid(_))), "{bytes:?}");
         }
     }
 }
