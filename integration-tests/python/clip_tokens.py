@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints what CLIP's own tokenizer makes of texts: the reference of the encoder's test `clip_tests`.
+"""Prints what CLIP's own tokenizer makes of texts: the reference of the encoder's test `tests::clip`.
 
     pip download --no-deps open-clip-torch==4.3.0 && unzip open_clip_torch-4.3.0-py3-none-any.whl 'open_clip/*'
     pip install ftfy regex numpy

@@ -222,5 +222,4 @@ impl Drop for Pipeline {
 }
 
 #[cfg(test)]
-#[path = "batch_tests.rs"]
 mod tests;

@@ -234,5 +234,4 @@ impl<T> FairQueue<T> {
 }
 
 #[cfg(test)]
-#[path = "fair_queue_tests.rs"]
 mod tests;

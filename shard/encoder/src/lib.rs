@@ -293,6 +293,4 @@ fn open_others(runtime: &Runtime, model: &Model, how: Execution, all: usize) -> 
 }
 
 #[cfg(test)]
-mod malformed_tests;
-#[cfg(test)]
 mod tests;

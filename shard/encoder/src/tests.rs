@@ -1,5 +1,7 @@
 //! Tests the whole encoder, with the real runtime and the built-in model.
 
+pub(crate) mod malformed;
+
 use std::sync::OnceLock;
 
 use image::{ImageFormat, RgbImage};

@@ -164,6 +164,4 @@ fn cosine(a: &[f32], b: &[f32]) -> f32 {
 }
 
 #[cfg(test)]
-mod clip_tests;
-#[cfg(test)]
 mod tests;

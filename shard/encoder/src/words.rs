@@ -127,5 +127,4 @@ fn singulars(phrase: &str) -> impl Iterator<Item = String> {
 }
 
 #[cfg(test)]
-#[path = "words_tests.rs"]
 mod tests;

@@ -32,11 +32,7 @@ mod quantize;
 mod rows;
 
 #[cfg(test)]
-mod measure;
-#[cfg(test)]
-mod recall_tests;
-#[cfg(test)]
-mod stress_tests;
+mod tests;
 
 use omma_common::topk::Ranked;
 

@@ -308,5 +308,4 @@ fn watermark(generation: &IndexGeneration) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "live_tests.rs"]
 mod tests;

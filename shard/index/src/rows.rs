@@ -375,5 +375,4 @@ impl Finder<'_> {
 }
 
 #[cfg(test)]
-#[path = "rows_tests.rs"]
 mod tests;

@@ -1,6 +1,8 @@
 //! Compares small models in the layouts of the usual exports with a reference in Python. `models/fixtures/text/make.py`
 //! makes and describes both.
 
+mod clip;
+
 use std::path::PathBuf;
 
 use omma_common::deadline::Deadline;

@@ -22,8 +22,6 @@ mod selection;
 mod stored;
 
 #[cfg(test)]
-mod measure;
-#[cfg(test)]
 mod random;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,7 @@
 //! Compares the index with a check of every record, for random records, changes and filters.
 
+mod measure;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 

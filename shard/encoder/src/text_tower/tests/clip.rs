@@ -7,9 +7,9 @@ use omma_common::fetch::{Pin, pypi_wheel, unpacked};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::settings::TextSettings;
-use super::tokens::TextTokenizer;
-use crate::malformed_tests::{data, fields};
+use crate::tests::malformed::{data, fields};
+use crate::text_tower::settings::TextSettings;
+use crate::text_tower::tokens::TextTokenizer;
 
 const OPEN_CLIP: Pin = Pin {
     name: "open-clip-torch",

@@ -6,8 +6,8 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::recall_tests::{Allowed, exact, key, overlapping};
-use super::*;
+use super::recall::{Allowed, exact, key, overlapping};
+use crate::*;
 
 const K: usize = 10;
 const QUERIES: usize = 200;

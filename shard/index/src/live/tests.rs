@@ -1,4 +1,4 @@
-//! Tests of single promises of a live index. `stress_tests.rs` tests them all at once.
+//! Tests of single promises of a live index. `tests/stress.rs` tests them all at once.
 
 use std::collections::HashSet;
 
@@ -11,7 +11,7 @@ use rand::rngs::SmallRng;
 const DIMENSION: usize = 16;
 
 fn filled(count: usize) -> (LiveIndex, Vec<Vec<f32>>) {
-    let vectors = crate::recall_tests::clustered(&mut SmallRng::seed_from_u64(21), count, DIMENSION, 10);
+    let vectors = crate::tests::recall::clustered(&mut SmallRng::seed_from_u64(21), count, DIMENSION, 10);
     let index = LiveIndex::new(IndexConfig::new(DIMENSION)).unwrap();
     vectors.iter().enumerate().for_each(|(i, v)| index.insert(key(i), v));
     (index, vectors)

@@ -8,8 +8,8 @@ use parking_lot::{Mutex, RwLock};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use super::recall_tests::clustered;
-use super::*;
+use super::recall::clustered;
+use crate::*;
 
 const DIMENSION: usize = 24;
 

@@ -14,13 +14,13 @@ use omma_decode::Decode;
 
 const LIMIT: Duration = Duration::from_secs(1);
 
-pub(super) fn data() -> PathBuf {
+pub(crate) fn data() -> PathBuf {
     std::env::var_os("OMMA_TEST_DATA")
         .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../shared/data"), PathBuf::from)
 }
 
 /// One line of a CSV file; quotes may hold commas.
-pub(super) fn fields(line: &str) -> Vec<String> {
+pub(crate) fn fields(line: &str) -> Vec<String> {
     let (mut all, mut quoted) = (vec![String::new()], false);
     for c in line.chars() {
         match c {

@@ -4,8 +4,8 @@ use image::{ImageFormat, RgbImage};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use super::super::preprocess::{Filter, Resize};
 use super::*;
+use crate::preprocess::{Filter, Resize};
 
 /// Answers `[mean of the picture, 1]`, after a pause; remembers the sizes of its batches.
 #[derive(Clone, Default)]

@@ -35,7 +35,7 @@ fn read(file: Vec<u8>) -> Option<Words> {
 #[test]
 fn the_table_is_the_one_that_the_readme_describes() {
     let digest: String = Sha256::digest(BUILT_IN).iter().map(|b| format!("{b:02x}")).collect();
-    let readme = include_str!("../models/efficientnet-lite0/README.md");
+    let readme = include_str!("../../models/efficientnet-lite0/README.md");
     assert!(readme.contains(&digest), "{digest} is not in the README");
 }
 

@@ -1,4 +1,4 @@
-//! Measures size and speed: `cargo test --release -p omma-index attributes::measure -- --ignored --nocapture`.
+//! Measures size and speed: `cargo test --release -p omma-index attributes::tests::measure -- --ignored --nocapture`.
 
 use std::hint::black_box;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,8 +12,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use roaring::RoaringTreemap;
 
-use super::*;
 use crate::AllowList;
+use crate::attributes::*;
 
 fn value(kind: Kind) -> AttributeValue {
     AttributeValue { kind: Some(kind) }

@@ -4,7 +4,7 @@ use omma_common::topk::TopK;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use super::*;
+use crate::*;
 
 /// Nearly normal, with variance 2.
 fn normal(rng: &mut SmallRng) -> f32 {
@@ -18,7 +18,7 @@ fn of_unit_length(mut vector: Vec<f32>) -> Vec<f32> {
 }
 
 /// `count` unit vectors around `clusters` centres, well apart from each other.
-pub(super) fn clustered(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
+pub(crate) fn clustered(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
     let centres: Vec<Vec<f32>> = (0..clusters).map(|_| (0..dimension).map(|_| normal(rng)).collect()).collect();
     let point = |i: usize| of_unit_length(centres[i % clusters].iter().map(|x| x + 0.5 * normal(rng)).collect());
     (0..count).map(point).collect()
@@ -26,7 +26,7 @@ pub(super) fn clustered(rng: &mut SmallRng, count: usize, dimension: usize, clus
 
 /// `count` unit vectors like embeddings of pictures: clusters overlap, and each differs in few directions, half of which all
 /// clusters share.
-pub(super) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
+pub(crate) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, clusters: usize) -> Vec<Vec<f32>> {
     const RANK: usize = 16;
     let mut rows = |count: usize| (0..count).map(|_| (0..dimension).map(|_| normal(rng)).collect()).collect();
     let (centres, shared): (Vec<Vec<f32>>, Vec<Vec<f32>>) = (rows(clusters), rows(RANK));
@@ -44,12 +44,12 @@ pub(super) fn overlapping(rng: &mut SmallRng, count: usize, dimension: usize, cl
 }
 
 /// Keys like those of records.
-pub(super) fn key(i: usize) -> u64 {
+pub(crate) fn key(i: usize) -> u64 {
     4096 * (i as u64 + 2)
 }
 
 /// The `k` best keys that `allow` accepts, by exact search.
-pub(super) fn exact(vectors: &[Vec<f32>], query: &[f32], k: usize, allow: impl Fn(u64) -> bool) -> Vec<u64> {
+pub(crate) fn exact(vectors: &[Vec<f32>], query: &[f32], k: usize, allow: impl Fn(u64) -> bool) -> Vec<u64> {
     let mut best = TopK::new(k);
     let all = vectors.iter().enumerate().filter(|(i, _)| allow(key(*i)));
     all.for_each(|(i, vector)| best.push((key(i), dot(query, vector))));
@@ -57,7 +57,7 @@ pub(super) fn exact(vectors: &[Vec<f32>], query: &[f32], k: usize, allow: impl F
 }
 
 /// The share of the exact `k` best that are among the candidates of the index.
-pub(super) fn recall(index: &LiveIndex, vectors: &[Vec<f32>], queries: &[Vec<f32>], k: usize) -> f64 {
+pub(crate) fn recall(index: &LiveIndex, vectors: &[Vec<f32>], queries: &[Vec<f32>], k: usize) -> f64 {
     let found = queries.iter().map(|query| {
         let hits = index.search(query, k).unwrap();
         exact(vectors, query, k, |_| true).iter().filter(|key| hits.iter().any(|hit| hit.key == **key)).count()
@@ -65,7 +65,7 @@ pub(super) fn recall(index: &LiveIndex, vectors: &[Vec<f32>], queries: &[Vec<f32
     found.sum::<usize>() as f64 / (queries.len() * k) as f64
 }
 
-pub(super) fn indexed(vectors: &[Vec<f32>], config: IndexConfig) -> LiveIndex {
+pub(crate) fn indexed(vectors: &[Vec<f32>], config: IndexConfig) -> LiveIndex {
     let index = LiveIndex::new(config).unwrap();
     vectors.iter().enumerate().for_each(|(i, v)| index.insert(key(i), v));
     while index.link(1000).unwrap() > 0 {}
@@ -144,7 +144,7 @@ fn nearly_equal_embeddings_stay_in_the_graph() {
 }
 
 /// Some of the keys.
-pub(super) struct Allowed(pub(super) std::collections::BTreeSet<u64>);
+pub(crate) struct Allowed(pub(crate) std::collections::BTreeSet<u64>);
 
 impl AllowList for Allowed {
     fn contains(&self, key: u64) -> bool {

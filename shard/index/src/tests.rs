@@ -1,0 +1,5 @@
+//! Tests and measurements of the whole vector index.
+
+mod measure;
+pub(crate) mod recall;
+mod stress;
