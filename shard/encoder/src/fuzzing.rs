@@ -11,7 +11,7 @@ use super::model::{Model, ModelSource};
 const MAX_PIXELS: u64 = 1 << 18;
 
 fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
-    super::picture::decode(Decode { max_pixels: MAX_PIXELS, needed, reserve: &mut |_| Ok(()) }, bytes).ok()
+    crate::picture::decode(Decode { max_pixels: MAX_PIXELS, needed, reserve: &mut |_| Ok(()) }, bytes).ok()
 }
 
 /// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.

@@ -1,7 +1,9 @@
 //! Turns pictures and texts into embeddings.
 //!
-//! `omma_decode` (bytes to pixels) → `preprocess` (pixels to a model's input) → `session` (ONNX Runtime), run by the threads
-//! of `batch`. The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their
+//! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input) → `inference` (ONNX Runtime), run by the threads
+//! of `pipeline`. `text` embeds texts. `model` reads a model's files, and `transformer` builds graphs from those of publishers.
+//!
+//! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their
 //! vector space.
 
 #![deny(unsafe_code)]
@@ -17,55 +19,34 @@ use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS}
 use omma_common::telemetry;
 use tracing::Instrument;
 
-mod batch;
-mod budget;
-mod calibration;
-mod device;
 mod error;
-mod exporter_configs;
-mod fair_queue;
 #[doc(hidden)]
 pub mod fuzzing;
-mod layout;
+mod inference;
 mod metrics;
 mod model;
-mod named_colours;
-mod panics;
 mod picture;
-mod preprocess;
-mod preprocessor_config;
-mod priority;
-mod projection;
-mod readout;
-mod runtime;
-mod session;
-mod single_colour;
-mod text_encoder;
-mod text_tower;
-mod thumbnail;
+mod pipeline;
+mod text;
 mod transformer;
-mod wait_estimate;
-mod watchdog;
-mod weights;
-mod words;
 
-pub use batch::{Encoded, EncoderCounters};
-pub use budget::max_picture_memory;
-pub use calibration::{Calibration, ScoreScale};
-pub use device::Device;
-pub use fair_queue::Flow;
+pub use inference::device::Device;
 pub use metrics::init as init_metrics;
 pub use model::ModelSource;
+pub use model::calibration::{Calibration, ScoreScale};
 pub use omma_decode::{MAX_DECODE_BYTES_PER_PIXEL, photo_in_raw};
+pub use pipeline::budget::max_picture_memory;
+pub use pipeline::fair_queue::Flow;
+pub use pipeline::{Encoded, EncoderCounters};
+pub use text::words::{MAX_TEXT_BYTES, TextEmbedding};
 pub use transformer::{Precision, check_architecture};
-pub use words::{MAX_TEXT_BYTES, TextEmbedding};
 
-use batch::{Infer, Pipeline};
 use error::{no_thread, unusable_model};
+use inference::runtime::{self, Runtime};
+use inference::session::{Execution, PictureSession};
 use model::{Model, OnnxGraph};
-use runtime::Runtime;
-use session::{Execution, PictureSession};
-use text_encoder::TextEncoder;
+use pipeline::{Infer, Pipeline};
+use text::TextEncoder;
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const CUDA_BATCH: usize = 32;
@@ -267,7 +248,7 @@ fn open_towers(
     how: &mut Execution,
 ) -> Result<(PictureSession, u32, TextEncoder), ApiError> {
     let asked = *how;
-    let open_texts = move |shares_graph| text_encoder::open_tower(runtime, model, asked, shares_graph);
+    let open_texts = move |shares_graph| text::open_tower(runtime, model, asked, shares_graph);
     std::thread::scope(|scope| {
         let texts = std::thread::Builder::new().spawn_scoped(scope, move || open_texts(false)).map_err(no_thread)?;
         let mut first = how.on_usable_device(|how| PictureSession::open(runtime, model, how))?;

@@ -1,5 +1,12 @@
 //! Reads the built-in model, or a folder with the files of a publisher or of an exporter.
 
+pub(crate) mod calibration;
+mod exporter_configs;
+pub(crate) mod layout;
+mod preprocessor_config;
+pub(crate) mod projection;
+mod weights;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -7,12 +14,9 @@ use omma_common::error::ApiError;
 use omma_common::models;
 
 use super::error::{no_encoder, unusable_model};
-use super::layout;
-use super::preprocess::Preprocessing;
-use super::preprocessor_config;
-use super::projection::Projection;
+use super::picture::preprocess::Preprocessing;
 use super::transformer::{Tower, Transformer};
-use super::weights;
+use projection::Projection;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
 const BUILT_IN: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
@@ -171,7 +175,7 @@ mod tests {
     use sha2::{Digest, Sha256};
 
     use super::*;
-    use crate::layout::CONFIG;
+    use crate::model::layout::CONFIG;
 
     #[test]
     fn the_built_in_model_is_the_one_that_its_readme_describes() {

@@ -22,7 +22,7 @@ pub use quantize::Precision;
 use safetensors::Tensors;
 pub(crate) use texts::TokenTable;
 
-use crate::error::{Problem, unreadable};
+use super::error::{Problem, unreadable};
 
 /// A model in its publisher's files. Its weights stay on disk until a graph is built.
 #[derive(Debug)]

@@ -148,9 +148,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::Device;
+    use crate::inference::runtime;
+    use crate::inference::session::{self, Execution};
     use crate::model::OnnxGraph;
-    use crate::session::{self, Execution};
-    use crate::{Device, runtime};
 
     /// The product of one token, as the runtime computes it on this processor.
     fn product(token: Vec<f32>, weights: &Matrix<'_>) -> Vec<f32> {

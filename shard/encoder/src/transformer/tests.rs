@@ -6,11 +6,12 @@ use omma_common::error::ApiError;
 use serde_json::Value;
 
 use super::Precision::{self, Float, Int8};
-use crate::batch::Infer;
+use crate::inference::runtime;
+use crate::inference::session::{Execution, PictureSession};
 use crate::model::Model;
-use crate::session::{Execution, PictureSession};
+use crate::pipeline::Infer;
 use crate::tests::{config, deadline};
-use crate::{Device, Encoder, EncoderConfig, Flow, ModelSource, runtime};
+use crate::{Device, Encoder, EncoderConfig, Flow, ModelSource};
 
 fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers")

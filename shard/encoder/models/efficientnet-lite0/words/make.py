@@ -130,7 +130,7 @@ def from_text_model(net, words, cosines):
 
 
 def pack(directions, meanings):
-    """The format that shard/encoder/src/words/table.rs describes."""
+    """The format that shard/encoder/src/text/words/table.rs describes."""
     numbers = np.clip(np.round(directions / (directions.std() * 3 / 7)), -7, 7).astype(int) + 8
     out = []
     for word, (parts, sure) in sorted(meanings.items()):

@@ -4,7 +4,7 @@
     python3 measure.py DATA_FOLDER                 # that of the test pictures, see CONTRIBUTING.md
     python3 measure.py --sheet OUT.png FOLDER ...  # the five nearest of all pictures below the folders, to look at
 
-Needs what make.py needs. Reads a text as shard/encoder/src/words.rs does. Prints recall@1, 5 and 10 of descriptions, the mean
+Needs what make.py needs. Reads a text as shard/encoder/src/text/words.rs does. Prints recall@1, 5 and 10 of descriptions, the mean
 average precision of class names, and how often the commonest picture is among the first ten: a measure of hubs.
 """
 

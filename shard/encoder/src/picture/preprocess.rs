@@ -1,0 +1,356 @@
+//! Converts RGB pixels to the input of a model: resize, crop, rescale, normalise; channels first.
+//!
+//! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, centre crop (padded
+//! with black where the picture is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
+//! visible part is computed, so that even a picture of 1 × 20,000 pixels is cheap. Pictures of a single colour are
+//! darkened first: see `single_colour`.
+
+use image::RgbImage;
+use omma_decode::{Extent, Picture};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
+
+use super::single_colour;
+
+/// A resizer's buffers are freed after use if they are larger than this.
+const MAX_BUFFER_BYTES: usize = 8 << 20;
+
+/// Radius of the widest filter, Lanczos, in pixels of the smaller side of a resize.
+const MAX_FILTER_RADIUS: f64 = 3.0;
+/// Part of the difference to its neighbours that is added to each pixel of a picture decoded at a reduced size: its
+/// pixels are means of squares, which blurs it slightly. Measured: with 1/16 to 1/20, embeddings are closest to those
+/// of the full picture.
+const SHARPENING: f64 = 1.0 / 18.0;
+/// Most pixels between the two passes of a resize.
+const MAX_INTERMEDIATE_PIXELS: u64 = 32_000_000;
+
+/// How pictures are resized.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resize {
+    /// Resizes the shorter side to this, and keeps the aspect ratio.
+    ShortestEdge(u32),
+    /// Ignores the aspect ratio.
+    Exact {
+        /// Pixels.
+        width: u32,
+        /// Pixels.
+        height: u32,
+    },
+}
+
+/// Pillow's resampling filters, with Pillow's numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub(crate) enum Filter {
+    Nearest = 0,
+    Lanczos = 1,
+    Bilinear = 2,
+    Bicubic = 3,
+    Box = 4,
+    Hamming = 5,
+}
+
+/// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical`].
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Preprocessing {
+    /// First step.
+    pub resize: Option<Resize>,
+    /// Filter for `resize`.
+    pub filter: Filter,
+    /// Second step: width and height of the centre crop.
+    pub crop: Option<(u32, u32)>,
+    /// Third step: multiplies the values 0..=255.
+    pub factor: f64,
+    /// Fourth step: is subtracted from each channel.
+    pub mean: [f64; 3],
+    /// Last step: divides each channel. Never zero.
+    pub std: [f64; 3],
+}
+
+/// One axis of resize and crop: maps a part of the source to a part of the output.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Axis {
+    /// First source coordinate, and length of the part.
+    start: f64,
+    length: f64,
+    /// First output pixel, and number of pixels; the others are padding.
+    offset: u32,
+    visible: u32,
+}
+
+impl Axis {
+    fn new(source: u32, resized: u32, output: u32) -> Self {
+        let scale = f64::from(source) / f64::from(resized);
+        let visible = resized.min(output);
+        // Both round as Hugging Face's `center_crop`: down when cropping, up when padding.
+        let start = f64::from((resized - visible) / 2) * scale;
+        let offset = (output - visible).div_ceil(2);
+        // Rounding must not exceed the source.
+        let length = (f64::from(visible) * scale).min(f64::from(source) - start);
+        Self { start, length, offset, visible }
+    }
+
+    /// Adapts to a source whose sides are divided by `divisor` and that begins at `start`.
+    fn reduced(self, divisor: u32, start: f64) -> Self {
+        let divisor = f64::from(divisor);
+        Self { start: start + self.start / divisor, length: self.length / divisor, ..self }
+    }
+
+    /// Number of source lines that the filter may read, and the first of them.
+    fn source_lines(&self, source: u32) -> (u32, u32) {
+        let radius = MAX_FILTER_RADIUS * (self.length / f64::from(self.visible)).max(1.0) + 1.0;
+        let first = (self.start - radius).floor().max(0.0) as u32;
+        let end = ((self.start + self.length + radius).ceil() as u32).min(source);
+        (end - first, first)
+    }
+}
+
+impl Preprocessing {
+    /// Width and height of the output; `None` if they depend on the picture.
+    pub(crate) fn output(&self) -> Option<(u32, u32)> {
+        match (self.crop, self.resize) {
+            (Some(crop), _) => Some(crop),
+            (None, Some(Resize::Exact { width, height })) => Some((width, height)),
+            _ => None,
+        }
+    }
+
+    /// Least pixels on the shorter side of a picture that need no upscaling; `u32::MAX` if the full size is needed.
+    pub(crate) fn min_side(&self) -> u32 {
+        match self.resize {
+            // This filter copies single pixels, and those of a reduced picture are means.
+            _ if self.filter == Filter::Nearest => u32::MAX,
+            None => u32::MAX,
+            Some(Resize::ShortestEdge(n)) => n,
+            Some(Resize::Exact { width, height }) => width.max(height),
+        }
+    }
+
+    /// The same text for all configurations with the same meaning. It must never change: vector spaces are identified
+    /// by its digest.
+    pub(crate) fn canonical(&self) -> String {
+        let resize = match self.resize {
+            None => "none".to_owned(),
+            Some(Resize::ShortestEdge(n)) => format!("shortest:{n}:{}", self.filter as u8),
+            Some(Resize::Exact { width, height }) => format!("exact:{width}x{height}:{}", self.filter as u8),
+        };
+        let crop = self.crop.map_or("none".to_owned(), |(w, h)| format!("{w}x{h}"));
+        let list = |numbers: [f64; 3]| numbers.map(|x| format!("{x:e}")).join(",");
+        format!(
+            "v1;resize={resize};crop={crop};factor={:e};mean={};std={}",
+            self.factor,
+            list(self.mean),
+            list(self.std)
+        )
+    }
+
+    /// Width and height after the resize, rounded as Hugging Face does it.
+    fn resized(&self, width: u32, height: u32) -> (u32, u32) {
+        let along = |short: u32, long: u32, n: u32| {
+            let long = u64::from(n) * u64::from(long) / u64::from(short);
+            u32::try_from(long).unwrap_or(u32::MAX)
+        };
+        match self.resize {
+            None => (width, height),
+            Some(Resize::Exact { width, height }) => (width, height),
+            Some(Resize::ShortestEdge(n)) if width <= height => (n, along(width, height, n)),
+            Some(Resize::ShortestEdge(n)) => (along(height, width, n), n),
+        }
+    }
+
+    /// Returns the model's input for one picture: 3 × height × width numbers, in sRGB. `resizer` keeps its buffers
+    /// between calls.
+    ///
+    /// # Errors
+    /// None for a picture with pixels and a configuration that has an [output](Preprocessing::output) size; the message
+    /// is the resizer's.
+    pub(crate) fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
+        let (width, height) = self.output().ok_or("the output size depends on the picture")?;
+        let whole = picture.extent.map_or(picture.pixels.dimensions(), |extent| extent.size);
+        let (resized_width, resized_height) = self.resized(whole.0, whole.1);
+        let mut x = Axis::new(whole.0, resized_width, width);
+        let mut y = Axis::new(whole.1, resized_height, height);
+        if let Some(Extent { divisor, start, .. }) = picture.extent {
+            (x, y) = (x.reduced(divisor, start.0), y.reduced(divisor, start.1));
+        }
+        let mut part = self.resample(&picture.pixels, x, y, resizer)?;
+        if picture.extent.is_some() {
+            sharpen(&mut part, x, y);
+        }
+        if let Some(colours) = &picture.colours {
+            colours.apply(&mut part);
+        }
+        single_colour::darken(&mut part);
+        resizer.keep_at_most(MAX_BUFFER_BYTES);
+        Ok(self.normalise(&part, x, y, (width as usize, height as usize)))
+    }
+
+    /// Resizes the visible part, first along x, then along y, as Pillow does it. The order matters, because a filter's
+    /// overshoot is clamped to 0 and 255 after each pass.
+    fn resample(&self, picture: &RgbImage, x: Axis, y: Axis, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+        let (rows, below) = y.source_lines(picture.height());
+        let source = Pixels { width: picture.width(), height: picture.height(), bytes: picture.as_raw() };
+        let algorithm = self.filter.algorithm();
+        if self.filter == Filter::Nearest || u64::from(x.visible) * u64::from(rows) > MAX_INTERMEDIATE_PIXELS {
+            // In one step, where the resizer may resize along y first.
+            let whole = CropBox { left: x.start, top: y.start, width: x.length, height: y.length };
+            return resizer.resize(source, whole, (x.visible, y.visible), algorithm);
+        }
+        let along_x = CropBox { left: x.start, top: below.into(), width: x.length, height: rows.into() };
+        let intermediate = resizer.resize(source, along_x, (x.visible, rows), algorithm)?;
+        let intermediate = Pixels { width: x.visible, height: rows, bytes: &intermediate };
+        let along_y = CropBox { left: 0.0, top: y.start - f64::from(below), width: x.visible.into(), height: y.length };
+        resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
+    }
+
+    /// Normalises the pixels `part` and places them by `x` and `y` in planes of the given size.
+    fn normalise(&self, part: &[u8], x: Axis, y: Axis, (width, height): (usize, usize)) -> Vec<f32> {
+        let mut out = vec![0f32; 3 * width * height];
+        for (channel, plane) in out.chunks_exact_mut(width * height).enumerate() {
+            // The number of each of the 256 values.
+            let number = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
+            let table: [f32; 256] = std::array::from_fn(number);
+            if (x.visible as usize, y.visible as usize) != (width, height) {
+                plane.fill(table[0]);
+            }
+            let rows = plane.chunks_exact_mut(width).skip(y.offset as usize);
+            for (row, pixels) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
+                let row = &mut row[x.offset as usize..][..x.visible as usize];
+                for (number, pixel) in row.iter_mut().zip(pixels.chunks_exact(3)) {
+                    *number = table[usize::from(pixel[channel])];
+                }
+            }
+        }
+        out
+    }
+}
+
+/// Sharpens a picture that was decoded at a reduced size, in which squares of pixels became their means.
+fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
+    const ONE: i32 = 1 << 16;
+    // The fewer reduced pixels there are per output pixel, the more of the blur remains.
+    let part = |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).powi(2) * f64::from(ONE)) as i32;
+    let (across, down, width) = (part(x), part(y), 3 * x.visible as usize);
+    let before = pixels.to_vec();
+    let rows: Vec<&[u8]> = before.chunks_exact(width).collect();
+    for (n, into) in pixels.chunks_exact_mut(width).enumerate() {
+        let (own, above, below) = (rows[n], rows[n.saturating_sub(1)], rows[(n + 1).min(rows.len() - 1)]);
+        // A pixel at the edge is its own neighbour.
+        let padded = [&own[..3], own, &own[width - 3..]].concat();
+        let beside = padded.iter().zip(&padded[6..]).zip(above.iter().zip(below));
+        for ((into, own), ((left, right), (above, below))) in into.iter_mut().zip(own).zip(beside) {
+            let [own, left, right, above, below] = [own, left, right, above, below].map(|value| i32::from(*value));
+            let more = across * (2 * own - left - right) + down * (2 * own - above - below);
+            *into = ((own * ONE + more + ONE / 2) >> 16).clamp(0, 255) as u8;
+        }
+    }
+}
+
+impl Filter {
+    /// The filter with this number in Pillow.
+    pub(crate) fn from_pillow(number: u64) -> Option<Self> {
+        use Filter::*;
+        [Nearest, Lanczos, Bilinear, Bicubic, Box, Hamming].into_iter().find(|f| *f as u64 == number)
+    }
+
+    fn algorithm(self) -> Algorithm {
+        match self {
+            Filter::Nearest => Algorithm::Nearest,
+            Filter::Lanczos => Algorithm::Convolution(FilterType::Lanczos3),
+            Filter::Bilinear => Algorithm::Convolution(FilterType::Bilinear),
+            // The cubic with a = -0.5, as in Pillow.
+            Filter::Bicubic => Algorithm::Convolution(FilterType::CatmullRom),
+            Filter::Box => Algorithm::Convolution(FilterType::Box),
+            Filter::Hamming => Algorithm::Convolution(FilterType::Hamming),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use image::Rgb;
+    use image::metadata::Orientation;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn whole(pixels: RgbImage) -> Picture {
+        Picture { pixels, colours: None, extent: None }
+    }
+
+    /// Compares a smooth picture with the means of its squares of 4 x 4 pixels.
+    #[test]
+    fn a_reduced_size_gives_nearly_the_same_numbers() {
+        let value = |x: f32, y: f32| (128.0 + 60.0 * (x / 17.0).sin() + 50.0 * (y / 23.0 + x / 41.0).cos()) as u8;
+        let picture = RgbImage::from_fn(402, 301, |x, y| Rgb([value(x as f32, y as f32); 3]));
+        let mean = |x: u32, y: u32| {
+            let square = (0..16).map(|n| (4 * x + n % 4, 4 * y + n / 4)).filter(|(x, y)| *x < 402 && *y < 301);
+            let values: Vec<u32> = square.map(|(x, y)| picture.get_pixel(x, y)[0].into()).collect();
+            (values.iter().sum::<u32>() / values.len() as u32) as u8
+        };
+        let pixels = RgbImage::from_fn(101, 76, |x, y| Rgb([mean(x, y); 3]));
+        let part =
+            Picture { pixels, colours: None, extent: Some(Extent::new((402, 301), 4, Orientation::NoTransforms)) };
+        let p = plain(Some(Resize::ShortestEdge(64)), Some((56, 56)));
+        let [part, all] = [&part, &whole(picture)].map(|picture| p.apply(picture, &mut Resizer::new()).unwrap());
+        let difference = part.iter().zip(&all).map(|(a, b)| (a - b).abs()).fold(0.0, f32::max);
+        assert!(difference <= 3.0, "{difference}");
+    }
+
+    fn plain(resize: Option<Resize>, crop: Option<(u32, u32)>) -> Preprocessing {
+        Preprocessing { resize, filter: Filter::Bicubic, crop, factor: 1.0, mean: [0.0; 3], std: [1.0; 3] }
+    }
+
+    #[test]
+    fn crops_the_middle_and_pads_with_black() {
+        let picture = RgbImage::from_fn(4, 2, |x, y| Rgb([(10 * y + x) as u8, 100, 200]));
+        let numbers = plain(None, Some((2, 4))).apply(&whole(picture), &mut Resizer::new()).unwrap();
+        assert_eq!(numbers[..8], [0.0, 0.0, 1.0, 2.0, 11.0, 12.0, 0.0, 0.0]);
+        assert_eq!(numbers[8..16], [0.0, 0.0, 100.0, 100.0, 100.0, 100.0, 0.0, 0.0]);
+    }
+
+    #[test]
+    fn normalises_each_channel() {
+        let picture = RgbImage::from_fn(2, 1, |x, _| Rgb([[0, 127, 255], [99; 3]][x as usize]));
+        let mut p = plain(None, Some((2, 1)));
+        (p.factor, p.mean, p.std) = (1.0 / 255.0, [0.5; 3], [0.5, 0.25, 0.5]);
+        let numbers = p.apply(&whole(picture), &mut Resizer::new()).unwrap();
+        assert!((numbers[0] + 1.0).abs() < 1e-6 && (numbers[4] - 1.0).abs() < 1e-6);
+        assert!((f64::from(numbers[2]) - (127.0 / 255.0 - 0.5) / 0.25).abs() < 1e-6);
+    }
+
+    #[test]
+    fn the_shorter_side_determines_the_size() {
+        let p = plain(Some(Resize::ShortestEdge(256)), Some((224, 224)));
+        assert_eq!(p.resized(640, 480), (341, 256));
+        assert_eq!(p.resized(480, 640), (256, 341));
+        assert_eq!(p.resized(1, 20_000), (256, 5_120_000));
+    }
+
+    #[test]
+    fn spaces_differ_if_any_setting_differs() {
+        let base = plain(Some(Resize::ShortestEdge(256)), Some((224, 224)));
+        let mut other = base.clone();
+        other.std[2] = 1.0000001;
+        assert_ne!(base.canonical(), other.canonical());
+        assert_eq!(base.canonical(), base.clone().canonical());
+    }
+
+    proptest! {
+        /// For any size of picture, resize and crop, the output has the right length, and its values lie between black
+        /// and white.
+        #[test]
+        fn the_output_has_the_expected_size(
+            (width, height) in (1u32..300, 1u32..300), edge in 1u32..64, (w, h) in (1u32..64, 1u32..64), filter in 0u64..6,
+            exact: bool, resize: bool,
+        ) {
+            let how = if exact { Resize::Exact { width: edge, height: edge } } else { Resize::ShortestEdge(edge) };
+            let mut p = plain(resize.then_some(how), Some((w, h)));
+            p.filter = Filter::from_pillow(filter).unwrap();
+            let numbers = p.apply(&whole(RgbImage::from_pixel(width, height, Rgb([77; 3]))), &mut Resizer::new()).unwrap();
+            prop_assert_eq!(numbers.len(), (3 * w * h) as usize);
+            // A single colour remains one with every filter, and is darkened.
+            prop_assert!(numbers.iter().all(|&x| x == 30.0 || x == 0.0));
+            prop_assert!(numbers.contains(&30.0));
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Creates thumbnails.
+
+use image::RgbImage;
+use omma_decode::{SrgbConversion, strip_metadata};
+use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer, jpeg};
+
+/// Pixels on the shorter side of a thumbnail.
+pub(crate) const SHORT_SIDE: u32 = 256;
+/// Most pixels on the longer side; thumbnails of panoramas are smaller.
+const MAX_LONG_SIDE: u32 = 1024;
+/// JPEG quality: a photo of 256 × 341 pixels has about 14 KB.
+const QUALITY: u8 = 75;
+/// A JPEG within these limits is its own thumbnail: bytes, and pixels on the shorter side. Encoding a new one would
+/// cost more than storing up to twice the bytes.
+const MAX_REUSED: (usize, u32) = (32_000, 2 * SHORT_SIDE);
+
+/// Returns a JPEG thumbnail of `picture`, which was decoded from `file`; it is never larger than the picture. `colours`
+/// converts it to sRGB.
+///
+/// # Errors
+/// None for a picture with pixels; the message is the library's.
+pub(crate) fn thumbnail(
+    file: &[u8],
+    picture: &RgbImage,
+    colours: Option<&SrgbConversion>,
+    resizer: &mut Resizer,
+) -> Result<Vec<u8>, String> {
+    let (width, height) = (picture.width(), picture.height());
+    // The metadata may be larger than the picture.
+    let is_reusable = colours.is_none()
+        && file.len() < 4 * MAX_REUSED.0
+        && width.min(height) <= MAX_REUSED.1
+        && width.max(height) <= MAX_LONG_SIDE;
+    if is_reusable && let Some(stripped) = strip_metadata(file).filter(|jpeg| jpeg.len() <= MAX_REUSED.0) {
+        return Ok(stripped);
+    }
+    let pixels = Pixels { width, height, bytes: picture.as_raw() };
+    let (small_width, small_height) = thumbnail_size(width, height);
+    if (small_width, small_height) == (width, height) && colours.is_none() {
+        return jpeg(pixels, QUALITY);
+    }
+    let whole = CropBox { left: 0.0, top: 0.0, width: width.into(), height: height.into() };
+    let mut small =
+        resizer.resize(pixels, whole, (small_width, small_height), Algorithm::Convolution(FilterType::Hamming))?;
+    if let Some(colours) = colours {
+        colours.apply(&mut small);
+    }
+    jpeg(Pixels { width: small_width, height: small_height, bytes: &small }, QUALITY)
+}
+
+fn thumbnail_size(width: u32, height: u32) -> (u32, u32) {
+    let (short, long) = (f64::from(width.min(height)), f64::from(width.max(height)));
+    let scale = (f64::from(SHORT_SIDE) / short).min(f64::from(MAX_LONG_SIDE) / long).min(1.0);
+    let scaled = |side: u32| ((f64::from(side) * scale).round() as u32).max(1);
+    (scaled(width), scaled(height))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shorter_side_decides_but_for_panoramas() {
+        assert_eq!(thumbnail_size(4000, 3000), (341, 256));
+        assert_eq!(thumbnail_size(3000, 4000), (256, 341));
+        assert_eq!(thumbnail_size(100, 80), (100, 80));
+        assert_eq!(thumbnail_size(20_000, 1_000), (1024, 51));
+        assert_eq!(thumbnail_size(1, 60_000), (1, 1024));
+    }
+
+    #[test]
+    fn a_thumbnail_is_the_picture_only_smaller() {
+        let picture = RgbImage::from_fn(800, 600, |x, _| image::Rgb([if x < 400 { 250 } else { 5 }, 100, 30]));
+        let small = thumbnail(b"", &picture, None, &mut Resizer::new()).unwrap();
+        assert!(small.len() < 20_000, "{}", small.len());
+        let small = image::load_from_memory(&small).unwrap().to_rgb8();
+        assert_eq!(small.dimensions(), (341, 256));
+        let near = |x, y, red: i32| (i32::from(small.get_pixel(x, y)[0]) - red).abs() < 12;
+        assert!(near(50, 50, 250) && near(300, 200, 5));
+    }
+
+    #[test]
+    fn a_small_jpeg_is_its_own_thumbnail() {
+        let mut resizer = Resizer::new();
+        let picture = RgbImage::from_pixel(400, 300, image::Rgb([9, 99, 199]));
+        let file = jpeg(Pixels { width: 400, height: 300, bytes: picture.as_raw() }, 90).unwrap();
+        assert_eq!(thumbnail(&file, &picture, None, &mut resizer).unwrap(), file);
+        let noise = RgbImage::from_fn(400, 300, |x, y| image::Rgb([(x * x * 7 + y * y * 13) as u8, (x * y) as u8, 0]));
+        let file = jpeg(Pixels { width: 400, height: 300, bytes: noise.as_raw() }, 95).unwrap();
+        assert!(thumbnail(&file, &noise, None, &mut resizer).unwrap().len() < file.len(), "{}", file.len());
+    }
+}

@@ -1,0 +1,237 @@
+//! A fair queue between threads. The entries of each client form flows of their own, and the client with the fewest
+//! entries in progress is served next.
+//!
+//! So a client with a thousand pictures waits for its own thousand, and a client with one waits for a free thread. The
+//! number of entries in progress is limited for each client, to one fewer while other clients are served: a client that
+//! returns within a second finds a free core.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+/// How long a client counts as active after it was served.
+const ACTIVE_TIME: Duration = Duration::from_secs(1);
+
+/// A flow, as in fair queueing: the pictures of one client's queries, or of its writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Flow {
+    /// Any number that identifies the client.
+    pub client: u64,
+    /// Whether these are queries, whose callers wait for the answer, and not writes.
+    pub urgent: bool,
+}
+
+impl Flow {
+    /// The flow for callers that do not distinguish clients.
+    pub const COMMON: Self = Self { client: 0, urgent: false };
+}
+
+pub(crate) struct FairQueue<T> {
+    state: Mutex<State<T>>,
+    /// Signals new entries, finished entries and the end of the queue.
+    changed: Condvar,
+    /// Signals that entries were taken.
+    taken: Condvar,
+    /// Most entries of one client in progress at once.
+    max_per_client: usize,
+}
+
+struct State<T> {
+    /// The flows with entries. Among clients with equally many entries in progress, the first is served next.
+    flows: VecDeque<FlowEntries<T>>,
+    /// Entries of each client that were taken and are not done; never zero.
+    in_progress: HashMap<u64, usize>,
+    served: LastServed,
+    closed: bool,
+}
+
+/// When clients were served last.
+#[derive(Debug, Default)]
+struct LastServed {
+    /// The last client.
+    last: Option<(u64, Instant)>,
+    /// Any other client.
+    last_other: Option<Instant>,
+}
+
+impl LastServed {
+    fn mark(&mut self, client: u64, now: Instant) {
+        if let Some((other, at)) = self.last
+            && other != client
+        {
+            self.last_other = Some(at);
+        }
+        self.last = Some((client, now));
+    }
+
+    /// Whether a client other than `client` was served within [`ACTIVE_TIME`].
+    fn others_active(&self, client: u64, now: Instant) -> bool {
+        let last = match self.last {
+            Some((other, at)) if other != client => Some(at),
+            _ => self.last_other,
+        };
+        last.is_some_and(|at| now.saturating_duration_since(at) < ACTIVE_TIME)
+    }
+}
+
+/// The waiting entries of a flow.
+struct FlowEntries<T> {
+    flow: Flow,
+    /// Never empty.
+    entries: VecDeque<T>,
+    /// Arrival of the first entry after the flow was last empty.
+    since: Instant,
+}
+
+impl<T> State<T> {
+    /// Takes the next entry, if one may be taken. At most `max_per_client` entries of one client are in progress; one
+    /// fewer, but at least one, if other clients are active.
+    fn take(&mut self, max_per_client: usize, now: Instant) -> Option<(Flow, T)> {
+        let candidate = |(at, waiting): (usize, &FlowEntries<T>)| {
+            let limit = match self.served.others_active(waiting.flow.client, now) {
+                true => max_per_client.saturating_sub(1).max(1),
+                false => max_per_client,
+            };
+            let busy = self.busy(waiting.flow);
+            (busy < limit).then_some((busy, at))
+        };
+        let (_, at) = self.flows.iter().enumerate().filter_map(candidate).min()?;
+        let mut waiting = self.flows.remove(at)?;
+        let (flow, entry) = (waiting.flow, waiting.entries.pop_front()?);
+        if !waiting.entries.is_empty() {
+            self.flows.push_back(waiting);
+        }
+        *self.in_progress.entry(flow.client).or_default() += 1;
+        self.served.mark(flow.client, now);
+        Some((flow, entry))
+    }
+
+    /// Entries of the flow's client that are in progress.
+    fn busy(&self, flow: Flow) -> usize {
+        self.in_progress.get(&flow.client).copied().unwrap_or(0)
+    }
+
+    fn waiting(&self, flow: Flow) -> usize {
+        self.flows.iter().find(|waiting| waiting.flow == flow).map_or(0, |waiting| waiting.entries.len())
+    }
+
+    fn all_waiting(&self) -> usize {
+        self.flows.iter().map(|waiting| waiting.entries.len()).sum()
+    }
+}
+
+impl<T> FairQueue<T> {
+    /// At most `max_per_client` entries of one client are in progress at once.
+    pub(crate) fn new(max_per_client: usize) -> Self {
+        let (flows, in_progress, served) = (VecDeque::new(), HashMap::new(), LastServed::default());
+        let state = Mutex::new(State { flows, in_progress, served, closed: false });
+        Self { state, changed: Condvar::new(), taken: Condvar::new(), max_per_client }
+    }
+
+    /// Adds `entry` at the end of `flow`. Blocks while `max_waiting` or more entries wait and `flow` is not empty.
+    /// Drops the entry if the queue is closed.
+    pub(crate) fn push(&self, flow: Flow, entry: T, max_waiting: usize) {
+        let mut state = self.state.lock();
+        self.taken.wait_while(&mut state, |s| s.all_waiting() >= max_waiting && s.waiting(flow) > 0 && !s.closed);
+        if state.closed {
+            return;
+        }
+        if let Some(waiting) = state.flows.iter_mut().find(|waiting| waiting.flow == flow) {
+            waiting.entries.push_back(entry);
+        } else {
+            state.flows.push_back(FlowEntries { flow, entries: VecDeque::from([entry]), since: Instant::now() });
+        }
+        self.changed.notify_one();
+    }
+
+    /// Waits for an entry and takes up to `most`; if there are fewer, waits up to `batch_wait` for more. Each entry is
+    /// in progress until [`FairQueue::done`]. `None` once the queue is closed.
+    pub(crate) fn pop(&self, most: usize, batch_wait: Duration) -> Option<Vec<(Flow, T)>> {
+        let mut state = self.state.lock();
+        let first = loop {
+            if state.closed {
+                return None;
+            }
+            match state.take(self.max_per_client, Instant::now()) {
+                Some(first) => break first,
+                None if state.flows.is_empty() => self.changed.wait(&mut state),
+                // All clients with entries are at their limit, which rises when the others are no longer active.
+                None => drop(self.changed.wait_for(&mut state, ACTIVE_TIME)),
+            }
+        };
+        let (mut batch, end) = (vec![first], Instant::now() + batch_wait);
+        while batch.len() < most && !state.closed {
+            match state.take(self.max_per_client, Instant::now()) {
+                Some(next) => batch.push(next),
+                None if batch_wait.is_zero() || self.changed.wait_until(&mut state, end).timed_out() => break,
+                None => {}
+            }
+        }
+        self.taken.notify_all();
+        // This thread may have consumed wake-ups for others while it waited for a full batch.
+        if !state.flows.is_empty() {
+            self.changed.notify_one();
+        }
+        Some(batch)
+    }
+
+    /// Marks a taken entry of `flow` as done.
+    pub(crate) fn done(&self, flow: Flow) {
+        let mut state = self.state.lock();
+        if let Some(busy) = state.in_progress.get_mut(&flow.client) {
+            *busy -= 1;
+            if *busy == 0 {
+                state.in_progress.remove(&flow.client);
+            }
+        }
+        state.served.mark(flow.client, Instant::now());
+        // Its client may have been at its limit.
+        self.changed.notify_one();
+    }
+
+    /// What a new entry of `flow` finds: most entries that would be served before it, and how long its flow has not
+    /// been empty (zero if it is).
+    pub(crate) fn forecast(&self, flow: Flow) -> (usize, Duration) {
+        let state = self.state.lock();
+        let backlog = state.flows.iter().find(|waiting| waiting.flow == flow);
+        let (own, age) =
+            backlog.map_or((0, Duration::ZERO), |waiting| (waiting.entries.len(), waiting.since.elapsed()));
+        let position = own + state.busy(flow) + 1;
+        let ahead_in = |waiting: &FlowEntries<T>| match waiting.flow == flow {
+            true => own,
+            false => waiting.entries.len().min(position.saturating_sub(state.busy(waiting.flow))),
+        };
+        (state.flows.iter().map(ahead_in).sum(), age)
+    }
+
+    /// Number of entries that wait in `flow`.
+    pub(crate) fn waiting(&self, flow: Flow) -> usize {
+        self.state.lock().waiting(flow)
+    }
+
+    /// Takes the newest entry of the longest flow if that has at least two entries more than `flow`: makes room for
+    /// `flow`.
+    pub(crate) fn evict_from_longest(&self, flow: Flow) -> Option<T> {
+        let mut state = self.state.lock();
+        let own = state.waiting(flow);
+        let longest = state.flows.iter_mut().max_by_key(|waiting| waiting.entries.len())?;
+        // So the longest flow has at least two entries, and does not become empty.
+        if longest.entries.len() > own + 1 { longest.entries.pop_back() } else { None }
+    }
+
+    /// Drops all waiting entries and makes every `pop` return `None`.
+    pub(crate) fn close(&self) {
+        let dropped = {
+            let mut state = self.state.lock();
+            state.closed = true;
+            std::mem::take(&mut state.flows)
+        };
+        self.changed.notify_all();
+        self.taken.notify_all();
+        drop(dropped);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,341 @@
+use std::io::Cursor;
+
+use image::{ImageFormat, RgbImage};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+
+use super::*;
+use crate::picture::preprocess::{Filter, Resize};
+
+/// Answers `[mean of the picture, 1]`, after a pause; remembers the sizes of its batches.
+#[derive(Clone, Default)]
+struct Mean {
+    pause: Duration,
+    batches: Arc<Mutex<Vec<usize>>>,
+}
+
+impl Infer for Mean {
+    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        std::thread::sleep(self.pause);
+        self.batches.lock().push(batch);
+        let each = pictures.len() / batch;
+        Ok(pictures.chunks_exact(each).map(|p| vec![p.iter().sum::<f32>() / each as f32, 1.0]).collect())
+    }
+}
+
+struct Broken(fn() -> Result<Vec<Vec<f32>>, Problem>);
+
+impl Infer for Broken {
+    fn run(&mut self, _: &[f32], _: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        (self.0)()
+    }
+}
+
+/// Blocks until the sender is dropped.
+struct Blocked(mpsc::Receiver<()>);
+
+impl Infer for Blocked {
+    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        let _ = self.0.recv();
+        Ok(vec![vec![1.0, 1.0]; batch])
+    }
+}
+
+fn config() -> EncoderConfig {
+    EncoderConfig {
+        // Inference has a processor of its own.
+        device: Device::Cuda(0),
+        max_picture_bytes: 100_000,
+        max_picture_pixels: 100_000,
+        decode_threads: 2,
+        max_batch: 4,
+        queue: 64,
+        urgent_wait: Duration::from_secs(10),
+        decode_memory: 1 << 20,
+        waiting_bytes: 1_600_000,
+        decode_timeout: Duration::from_secs(20),
+        ..EncoderConfig::default()
+    }
+}
+
+fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<Pipeline> {
+    let resize = Some(Resize::Exact { width: 8, height: 8 });
+    let (factor, mean, std) = (1.0, [0.0; 3], [1.0; 3]);
+    let preprocessing = Preprocessing { resize, filter: Filter::Bicubic, crop: None, factor, mean, std };
+    Arc::new(Pipeline::start(config, preprocessing, 2, workers).unwrap())
+}
+
+fn reason(answer: &Result<Encoded, ApiError>) -> Option<Reason> {
+    answer.as_ref().err().map(|error| error.reason)
+}
+
+/// Stripes whose mean is 50 more than `gray`.
+fn picture(gray: u8) -> Bytes {
+    let mut out = Cursor::new(Vec::new());
+    let stripes = RgbImage::from_fn(8, 8, |x, _| image::Rgb([gray + 100 * (x % 2) as u8; 3]));
+    stripes.write_to(&mut out, ImageFormat::Png).unwrap();
+    out.into_inner().into()
+}
+
+fn soon() -> Deadline {
+    Deadline::after(Duration::from_secs(20))
+}
+
+#[tokio::test]
+async fn each_caller_gets_the_vector_of_its_own_picture() {
+    let worker = Mean { pause: Duration::from_millis(3), ..Mean::default() };
+    let batches = Arc::clone(&worker.batches);
+    let pipeline = pipeline(config(), vec![Box::new(worker.clone()), Box::new(worker)]);
+    let mut calls = JoinSet::new();
+    for gray in 1..=50u8 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move {
+            let encoded = pipeline.encode(picture(gray), Flow::COMMON, soon(), false).await.unwrap();
+            let mean = f32::from(gray + 50);
+            assert!((encoded.embedding[0] - mean / mean.hypot(1.0)).abs() < 1e-6, "{gray}: {encoded:?}");
+        });
+    }
+    calls.join_all().await;
+    let batches = batches.lock().clone();
+    assert_eq!(pipeline.counters(), EncoderCounters { images: 50, batches: batches.len() as u64 });
+    // Two workers take 3 ms per run, so pictures of different callers must have shared batches.
+    assert!(batches.iter().any(|&n| n > 1) && batches.iter().all(|&n| n <= 4), "{batches:?}");
+}
+
+#[tokio::test]
+async fn a_full_queue_refuses_at_once_and_recovers() {
+    let (release, held) = mpsc::channel();
+    let pipeline = pipeline(EncoderConfig { queue: 2, max_batch: 1, ..config() }, vec![Box::new(Blocked(held))]);
+    let mut calls = JoinSet::new();
+    for _ in 0..2 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(9), Flow::COMMON, soon(), false).await });
+    }
+    while pipeline.occupancy().0 < 2 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    let refused = pipeline.encode(picture(9), Flow::COMMON, soon(), false).await;
+    assert_eq!(reason(&refused), Some(Reason::Overloaded));
+    drop(release);
+    assert!(calls.join_all().await.iter().all(Result::is_ok));
+    assert!(pipeline.encode(picture(9), Flow::COMMON, soon(), false).await.is_ok());
+}
+
+#[tokio::test]
+async fn waiting_bytes_are_bounded_too() {
+    let worker = Mean { pause: Duration::from_millis(50), ..Mean::default() };
+    let bytes = picture(1).len();
+    let config = EncoderConfig { max_picture_bytes: bytes, decode_threads: 1, waiting_bytes: 16 * bytes, ..config() };
+    let pipeline = pipeline(config, vec![Box::new(worker)]);
+    // A permit is a kibibyte, and this picture is smaller: 16 of it are at most 16 permits.
+    let held = pipeline.waiting_bytes.available_permits();
+    assert_eq!(held, (16 * bytes).div_ceil(1024));
+    let all = Arc::clone(&pipeline.waiting_bytes).try_acquire_many_owned(held as u32).unwrap();
+    let refused = pipeline.encode(picture(1), Flow::COMMON, soon(), false).await;
+    assert_eq!(reason(&refused), Some(Reason::Overloaded));
+    drop(all);
+    assert!(pipeline.encode(picture(1), Flow::COMMON, soon(), false).await.is_ok());
+}
+
+#[tokio::test]
+async fn pictures_without_a_caller_are_not_encoded() {
+    let (release, held) = mpsc::channel();
+    // One client's pictures are decoded one after the other, so that none overtakes the first.
+    let config = EncoderConfig { max_batch: 1, decode_threads: 1, ..config() };
+    let pipeline = pipeline(config, vec![Box::new(Blocked(held))]);
+    let first = {
+        let pipeline = Arc::clone(&pipeline);
+        tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon(), false).await })
+    };
+    while pipeline.occupancy().0 == 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    // Both wait behind the first: the deadline of one passes, the caller of the other goes away.
+    let late = pipeline.encode(picture(2), Flow::COMMON, Deadline::after(Duration::from_millis(20)), false).await;
+    assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
+    let gone =
+        tokio::time::timeout(Duration::from_millis(20), pipeline.encode(picture(3), Flow::COMMON, soon(), false)).await;
+    assert!(gone.is_err());
+    drop(release);
+    assert!(first.await.unwrap().is_ok());
+    assert!(pipeline.encode(picture(4), Flow::COMMON, soon(), false).await.is_ok());
+    assert_eq!(pipeline.counters().batches, 2, "the first and the last");
+    let passed = Deadline::after(Duration::ZERO);
+    let late = pipeline.encode(picture(5), Flow::COMMON, passed, false).await;
+    assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
+}
+
+#[tokio::test]
+async fn bad_pictures_and_bad_models_cause_one_error() {
+    let pipeline_of = |run| pipeline(config(), vec![Box::new(Broken(run))]);
+    let run = |pipeline: Arc<Pipeline>, bytes: Bytes| async move {
+        pipeline.encode(bytes, Flow::COMMON, soon(), false).await.unwrap_err()
+    };
+    let good = pipeline(config(), vec![Box::new(Mean::default())]);
+    for (bytes, told) in [(&b"no picture"[..], "not a picture of a known format"), (b"", "is empty")] {
+        let error = run(Arc::clone(&good), Bytes::from_static(bytes)).await;
+        assert!(error.reason == Reason::InvalidPicture && error.message.contains(told), "{error}");
+    }
+    let error = run(Arc::clone(&good), vec![7u8; 100_001].into()).await;
+    assert_eq!(error.reason, Reason::PictureTooLarge);
+    assert_eq!(error.metadata, [("limit_name", "max-picture-bytes".to_owned()), ("limit", "100000".to_owned())]);
+    assert!(good.encode(picture(1), Flow::COMMON, soon(), false).await.is_ok());
+
+    let nan = run(pipeline_of(|| Ok(vec![vec![f32::NAN, 1.0]])), picture(1)).await;
+    assert!(nan.reason == Reason::Internal && nan.message.contains("the model's output"), "{nan}");
+    let panics = pipeline_of(|| panic!("a runtime that panics"));
+    for _ in 0..2 {
+        let error = run(Arc::clone(&panics), picture(1)).await;
+        assert!(error.reason == Reason::Internal && error.message.contains("inference failed"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn stopping_answers_all_callers() {
+    let worker = Mean { pause: Duration::from_secs(2), ..Mean::default() };
+    let pipeline = pipeline(EncoderConfig { max_batch: 1, ..config() }, vec![Box::new(worker)]);
+    let calls: Vec<_> = (0..3)
+        .map(|_| {
+            let pipeline = Arc::clone(&pipeline);
+            tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon(), false).await })
+        })
+        .collect();
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    pipeline.shared.to_decode.close();
+    pipeline.shared.to_infer.close();
+    let mut stopped = 0;
+    for call in calls {
+        stopped += usize::from(reason(&call.await.unwrap()) == Some(Reason::ShuttingDown));
+    }
+    assert_eq!(stopped, 2, "all but the one that was running");
+}
+
+#[tokio::test]
+async fn a_flood_of_one_client_leaves_room_for_another() {
+    let worker = Mean { pause: Duration::from_millis(20), ..Mean::default() };
+    let batches = Arc::clone(&worker.batches);
+    let config = EncoderConfig { queue: 16, max_batch: 1, decode_threads: 1, ..config() };
+    let pipeline = pipeline(config, vec![Box::new(worker)]);
+    let (flood, polite) = (Flow { client: 1, urgent: true }, Flow { client: 2, urgent: true });
+    let mut calls = JoinSet::new();
+    for _ in 0..16 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+    }
+    tokio::time::sleep(Duration::from_millis(30)).await;
+    let before = batches.lock().len();
+    assert!(pipeline.encode(picture(2), polite, soon(), false).await.is_ok());
+    // It does not wait for all of the flood.
+    let ahead = batches.lock().len() - before;
+    assert!(ahead < 13, "{ahead}");
+    let lost = calls.join_all().await.iter().filter(|call| reason(call) == Some(Reason::Overloaded)).count();
+    assert!(lost <= 1, "{lost} of the flood had to go");
+}
+
+#[tokio::test]
+async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
+    let (release, held) = mpsc::channel();
+    let pipeline = pipeline(EncoderConfig { max_batch: 1, ..config() }, vec![Box::new(Blocked(held))]);
+    let (flood, polite) = (Flow { client: 1, urgent: false }, Flow { client: 2, urgent: false });
+    let mut calls = JoinSet::new();
+    for _ in 0..20 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+    }
+    // One is in inference, one waits for it, and two occupy the threads that the flood may use.
+    while pipeline.shared.to_decode.waiting(flood) == 0 || pipeline.shared.to_decode.waiting(flood) > 16 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let no_picture =
+        pipeline.encode(Bytes::from_static(b"text"), polite, Deadline::after(Duration::from_secs(5)), false).await;
+    assert_eq!(reason(&no_picture), Some(Reason::InvalidPicture));
+    drop(release);
+    assert!(calls.join_all().await.iter().all(Result::is_ok));
+}
+
+#[tokio::test]
+async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
+    let (release, held) = mpsc::channel();
+    let workers: Vec<Box<dyn Infer>> = vec![Box::new(Blocked(held)), Box::new(Mean::default())];
+    let pipeline = pipeline(EncoderConfig { max_batch: 1, device: Device::Cpu, ..config() }, workers);
+    let (flood, polite) = (Flow { client: 1, urgent: false }, Flow { client: 2, urgent: false });
+    let mut calls = JoinSet::new();
+    for _ in 0..20 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+    }
+    // One worker is blocked; the other one encodes the remaining pictures, and none is lost.
+    for _ in 0..19 {
+        assert!(calls.join_next().await.unwrap().unwrap().is_ok());
+    }
+    assert_eq!(pipeline.shared.to_decode.waiting(flood), 0);
+    assert!(pipeline.encode(picture(2), polite, soon(), false).await.is_ok());
+    drop(release);
+    assert!(calls.join_next().await.unwrap().unwrap().is_ok());
+
+    // With both workers blocked, two pictures are in progress and the rest waits where it can be refused.
+    let (release, held): (Vec<_>, Vec<_>) = (0..2).map(|_| mpsc::channel()).unzip();
+    let workers = held.into_iter().map(|held| Box::new(Blocked(held)) as Box<dyn Infer>).collect();
+    let pipeline = self::pipeline(EncoderConfig { max_batch: 1, device: Device::Cpu, ..config() }, workers);
+    let mut calls = JoinSet::new();
+    for _ in 0..20 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+    }
+    while pipeline.occupancy().0 < 20 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    assert_eq!(pipeline.shared.to_decode.waiting(flood), 18);
+    drop(release);
+    assert!(calls.join_all().await.iter().all(Result::is_ok));
+}
+
+#[tokio::test]
+async fn a_query_that_would_wait_too_long_is_refused_at_once() {
+    let worker = Mean { pause: Duration::from_millis(50), ..Mean::default() };
+    let urgent_wait = Duration::from_millis(120);
+    let config = EncoderConfig { max_batch: 1, decode_threads: 1, urgent_wait, ..config() };
+    let pipeline = pipeline(config, vec![Box::new(worker)]);
+    let (query, write) = (Flow { client: 1, urgent: true }, Flow { client: 1, urgent: false });
+    assert!(pipeline.encode(picture(1), query, soon(), false).await.is_ok());
+    let mut calls = JoinSet::new();
+    for _ in 0..12 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(1), query, soon(), false).await });
+    }
+    let refused = calls.join_all().await.iter().filter(|call| reason(call) == Some(Reason::Overloaded)).count();
+    assert!((4..=10).contains(&refused), "{refused}");
+    let mut calls = JoinSet::new();
+    for _ in 0..6 {
+        let pipeline = Arc::clone(&pipeline);
+        calls.spawn(async move { pipeline.encode(picture(1), write, soon(), false).await });
+    }
+    assert!(calls.join_all().await.iter().all(Result::is_ok), "writes wait");
+}
+
+#[tokio::test]
+async fn a_slow_picture_times_out_and_its_thread_is_replaced() {
+    let config = EncoderConfig {
+        max_picture_bytes: 1 << 30,
+        max_picture_pixels: 100_000_000,
+        decode_threads: 1,
+        decode_timeout: Duration::from_millis(1),
+        decode_memory: 1 << 30,
+        ..config()
+    };
+    let pipeline = pipeline(config, vec![Box::new(Mean::default())]);
+    let mut out = Cursor::new(Vec::new());
+    let noise = |x: u32, y: u32| (x.wrapping_mul(2_654_435_761) ^ y.wrapping_mul(40_503)).to_be_bytes()[0];
+    RgbImage::from_fn(4000, 4000, |x, y| image::Rgb([noise(x, y); 3])).write_to(&mut out, ImageFormat::Png).unwrap();
+    let large = Bytes::from(out.into_inner());
+    // More pictures than threads: each is answered long before its decode would end.
+    for _ in 0..3 {
+        let error = pipeline.encode(large.clone(), Flow::COMMON, soon(), false).await.unwrap_err();
+        assert!(error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.001 s"), "{error}");
+    }
+    // On a busy machine even a small picture may exceed the limit once in a while.
+    let small = async { while pipeline.encode(picture(9), Flow::COMMON, soon(), false).await.is_err() {} };
+    tokio::time::timeout(Duration::from_secs(20), small).await.expect("no thread was left");
+}

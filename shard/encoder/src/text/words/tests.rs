@@ -1,0 +1,144 @@
+use std::sync::LazyLock;
+
+use proptest::prelude::*;
+use sha2::{Digest, Sha256};
+
+use super::*;
+
+static WORDS: LazyLock<Words> = LazyLock::new(|| Words::built_in(None).expect("words.bin is damaged"));
+
+fn embed(text: &str) -> Vec<f32> {
+    let found = WORDS.embed(text).unwrap();
+    assert_eq!(found.unknown, Vec::<String>::new(), "{text}");
+    found.embedding
+}
+
+fn cosine(a: &str, b: &str) -> f32 {
+    embed(a).iter().zip(embed(b)).map(|(a, b)| a * b).sum()
+}
+
+/// A table with two dimensions, two directions and three words.
+fn small() -> Vec<u8> {
+    let mut file = b"OMMAWORD".to_vec();
+    [2_u32, 2, 3].iter().for_each(|n| file.extend(n.to_le_bytes()));
+    file.extend([0x8f, 0x18]); // (7, 0) and (0, -7)
+    file.extend(b"\x03the\x00\x00");
+    file.extend(b"\x03cat\xff\x01\x00\x00\xff");
+    file.extend(b"\x07big cat\x80\x02\x00\x00\x80\x01\x00\x80");
+    file
+}
+
+fn read(file: Vec<u8>) -> Option<Words> {
+    Table::read(file.leak()).map(|table| Words { table, projection: None })
+}
+
+#[test]
+fn the_table_is_the_one_that_the_readme_describes() {
+    let digest: String = Sha256::digest(BUILT_IN).iter().map(|b| format!("{b:02x}")).collect();
+    let readme = include_str!("../../../models/efficientnet-lite0/README.md");
+    assert!(readme.contains(&digest), "{digest} is not in the README");
+}
+
+#[test]
+fn a_text_is_the_sum_of_its_words() {
+    let words = read(small()).unwrap();
+    assert_eq!(words.embed("The cat").unwrap().embedding, [1.0, 0.0]);
+    let both = words.embed("big cats, cat").unwrap().embedding;
+    // 128 of (0.71, -0.71), and 255 of (1, 0).
+    let (x, y) = (128.0 * 0.5_f32.sqrt() + 255.0, -128.0 * 0.5_f32.sqrt());
+    assert!((both[1] / both[0] - y / x).abs() < 1e-5, "{both:?}");
+}
+
+#[test]
+fn a_damaged_table_is_refused() {
+    let whole = small();
+    for length in 0..whole.len() {
+        assert!(read(whole[..length].to_vec()).is_none(), "{length}");
+    }
+    assert!(read([whole.as_slice(), b"x"].concat()).is_none());
+    let mut beyond = whole;
+    let last = beyond.len() - 3;
+    beyond[last] = 2;
+    assert!(read(beyond).is_none(), "a direction that there is not");
+}
+
+#[test]
+fn similar_words_are_near_each_other() {
+    for (one, alike, other) in [
+        ("dog", "puppy", "car"),
+        ("ship", "boat", "apple"),
+        ("space shuttle", "a rocket", "a school bus"),
+        ("portrait", "a woman's face", "a bridge"),
+        ("a woman's hat", "hat", "woman"),
+    ] {
+        let (near, far) = (cosine(one, alike), cosine(one, other));
+        assert!(near > far + 0.1, "{one}: {alike} {near}, {other} {far}");
+    }
+}
+
+#[test]
+fn case_plurals_punctuation_and_articles_have_no_effect() {
+    for (text, same) in [
+        ("a photo of the Fire Engines!", "fire engine"),
+        ("DOG'S", "dog"),
+        ("two men’s", "man"),
+        ("strawberries", "strawberry"),
+        ("wolves", "wolf"),
+        ("churches", "church"),
+        ("caf\u{e9}", "cafe"),
+        ("Cre\u{302}pes", "crepe"),
+    ] {
+        assert!(cosine(text, same) > 0.9999, "{text}");
+    }
+    assert!(cosine("fire engine", "engine, fire") < 0.9, "a phrase is more than its words");
+}
+
+#[test]
+fn unknown_words_are_returned() {
+    let found = WORDS.embed("a dog, a Blorple and a cat").unwrap();
+    assert_eq!(found.unknown, ["blorple"]);
+    assert_eq!(WORDS.embed("a dog and a Blörple").unwrap().unknown, ["blörple"]);
+    assert_eq!(found.embedding, embed("dog cat"));
+    // The model has no class that distinguishes a carrot from a pepper.
+    assert_eq!(WORDS.embed("carrots and an astronaut").unwrap().unknown, ["carrots", "astronaut"]);
+    let nothing = WORDS.embed("the blorple's frobnitz").unwrap();
+    assert_eq!(nothing.unknown, ["blorple", "frobnitz"]);
+    assert!(nothing.embedding.iter().all(|x| *x == 0.0));
+}
+
+#[test]
+fn colours_are_not_part_of_the_embedding() {
+    let colours = |text: &str| {
+        let found = WORDS.embed(text).unwrap();
+        assert_eq!(found.unknown, Vec::<String>::new(), "{text}");
+        found.colours.concat()
+    };
+    assert_eq!(colours("a red dress"), ["red"]);
+    assert_eq!(embed("a red dress"), embed("dress"));
+    assert_eq!(colours("a black and white shirt"), ["black", "white"]);
+    assert_eq!(colours("an orange bag"), ["orange"]);
+    assert_eq!(colours("dark-blue trousers"), ["blue"]);
+    for thing in ["a red panda", "an orange", "oranges and lemons", "a gold", "a black widow"] {
+        assert_eq!(colours(thing), Vec::<&str>::new(), "{thing}");
+    }
+    let green = WORDS.embed("green").unwrap();
+    assert!(green.embedding.iter().all(|x| *x == 0.0) && green.colours == [["green"]]);
+}
+
+#[test]
+fn texts_without_an_embedding_are_errors() {
+    for text in ["", " ", "?!", "the", "a picture of the"] {
+        assert_eq!(WORDS.embed(text).unwrap_err().reason, Reason::InvalidArgument, "{text:?}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn any_text_has_a_unit_vector_or_an_error(text in ".{0,300}|([a-z]{1,4}['’ ]{0,2}){0,80}") {
+        if let Ok(found) = WORDS.embed(&text) {
+            let length: f32 = found.embedding.iter().map(|x| x * x).sum();
+            let expected = if length == 0.0 && !(found.colours.is_empty() && found.unknown.is_empty()) { 0.0 } else { 1.0 };
+            prop_assert!((length - expected).abs() < 1e-4);
+        }
+    }
+}
