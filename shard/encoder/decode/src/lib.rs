@@ -21,6 +21,7 @@ pub use decode::{Decode, MAX_DECODE_BYTES_PER_PIXEL, Picture};
 pub use decoders::jpeg::strip_metadata;
 pub use error::DecodeError;
 pub use extent::Extent;
+pub use format::{Sniffed, sniff};
 pub use spread::spread;
 
 use decoders::raw;

@@ -5,10 +5,8 @@ use image::metadata::Orientation;
 
 use super::jpeg;
 use super::tiff_directory::{COMPRESSION, Directory, ORIENTATION, PHOTOMETRIC, Tiff};
+use crate::format::has_raw_signature;
 
-/// Signatures of raw files that are no TIFFs or have another version number: Olympus, Panasonic, Fujifilm, Sigma,
-/// Minolta.
-const SIGNATURES: [&[u8]; 7] = [b"IIRO", b"IIRS", b"MMOR", b"IIU\0", b"FUJIFILMCCD-RAW", b"FOVb", b"\0MRM"];
 /// Photometric interpretations of sensor data: one colour per pixel behind a colour filter array, or all colours,
 /// unprocessed.
 const COLOUR_FILTER_ARRAY: u32 = 32803;
@@ -28,10 +26,6 @@ const MAX_HEADER_BYTES: usize = 1 << 18;
 pub(crate) fn is_raw(picture: &[u8]) -> bool {
     let Some(tiff) = Tiff::of(picture) else { return has_raw_signature(picture) };
     has_raw_signature(picture) || picture.get(8..10) == Some(b"CR") || tiff.directories().iter().any(has_sensor_data)
-}
-
-fn has_raw_signature(picture: &[u8]) -> bool {
-    SIGNATURES.iter().any(|start| picture.starts_with(start)) || picture.get(4..12) == Some(b"ftypcrx ")
 }
 
 fn has_sensor_data(directory: &Directory<'_>) -> bool {
