@@ -3,6 +3,8 @@
 use std::io::Read;
 use std::path::Path;
 
+use omma_decode::{Sniffed, sniff};
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Omma decodes it, unless it is damaged.
@@ -57,38 +59,6 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
     (Kind::Unreadable("icon"), &["ico"]),
 ];
 
-/// First bytes of known formats.
-const BEGINNINGS: &[(&[u8], Kind)] = &[
-    (b"\xFF\xD8\xFF", Kind::Picture),
-    (b"\x89PNG\r\n\x1A\n", Kind::Picture),
-    (b"GIF87a", Kind::Picture),
-    (b"GIF89a", Kind::Picture),
-    (b"II*\0", Kind::Picture),
-    (b"MM\0*", Kind::Picture),
-    (b"II+\0", Kind::Picture),
-    (b"MM\0+", Kind::Picture),
-    (b"FUJIFILMCCD-RAW", Kind::Picture),
-    (b"IIU\0", Kind::Picture),
-    (b"IIRO", Kind::Picture),
-    (b"IIRS", Kind::Picture),
-    (b"MMOR", Kind::Picture),
-    (b"FOVb", Kind::Picture),
-    (b"8BPS", Kind::Unreadable("Photoshop")),
-    (b"gimp xcf ", Kind::Unreadable("GIMP")),
-    (b"\0\0\0\x0CJXL ", Kind::Unreadable("JPEG XL")),
-    (b"\0\0\0\x0CjP  ", Kind::Unreadable("JPEG 2000")),
-    (b"\xFF\x4F\xFF\x51", Kind::Unreadable("JPEG 2000")),
-    (b"<svg", Kind::Unreadable("SVG")),
-];
-
-/// Brands of the ISO base media format (bytes 8 to 11, after `ftyp`); most others are films.
-const BRANDS: &[(Kind, &[&[u8; 4]])] = &[
-    (Kind::Unreadable("AVIF"), &[b"avif", b"avis"]),
-    (Kind::Picture, &[b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx", b"heif", b"mif1", b"msf1", b"miaf"]),
-    // A camera's raw file.
-    (Kind::Picture, &[b"crx "]),
-];
-
 fn extension(name: &Path) -> String {
     name.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase).unwrap_or_default()
 }
@@ -129,17 +99,11 @@ fn of(extension: &str, start: &[u8]) -> Kind {
 
 /// Classifies a file by its first bytes alone.
 pub(super) fn of_bytes(start: &[u8]) -> Kind {
-    let at = |range: std::ops::Range<usize>| start.get(range).unwrap_or_default();
-    if at(4..8) == b"ftyp" {
-        let brand = BRANDS.iter().find(|(_, brands)| brands.iter().any(|brand| at(8..12) == *brand));
-        return brand.map_or(Kind::Other, |(kind, _)| *kind);
+    match sniff(start) {
+        Some(Sniffed::Supported) => Kind::Picture,
+        Some(Sniffed::Unsupported(format)) => Kind::Unreadable(format),
+        None => Kind::Other,
     }
-    // Texts may begin with these two letters, too, but not with four zeros at byte 6.
-    let bitmap = start.starts_with(b"BM") && at(6..10) == [0; 4];
-    if bitmap || (start.starts_with(b"RIFF") && at(8..12) == b"WEBP") {
-        return Kind::Picture;
-    }
-    BEGINNINGS.iter().find(|(beginning, _)| start.starts_with(beginning)).map_or(Kind::Other, |(_, kind)| *kind)
 }
 
 #[cfg(test)]
