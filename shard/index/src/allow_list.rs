@@ -37,12 +37,12 @@ pub(super) enum SearchMethod {
     Graph { max_rejected: usize },
 }
 
-/// The cheaper way to search `allowed` rows in a graph of `size` rows with `kept` candidates.
-pub(super) fn search_method(allowed: usize, size: usize, kept: usize) -> SearchMethod {
+/// The cheaper way to search `allowed` rows in a graph of `size` rows with `ef` candidates.
+pub(super) fn search_method(allowed: usize, size: usize, ef: usize) -> SearchMethod {
     if allowed.saturating_mul(allowed) <= ROWS_PER_WALK.saturating_mul(size) {
         return SearchMethod::Scan;
     }
-    let max_rejected = (REJECTED_PER_CANDIDATE * kept).saturating_mul(size) / allowed.max(1);
+    let max_rejected = (REJECTED_PER_CANDIDATE * ef).saturating_mul(size) / allowed.max(1);
     // A search that gives up plus the scan cost at most about two scans.
     SearchMethod::Graph { max_rejected: max_rejected.min(allowed) }
 }

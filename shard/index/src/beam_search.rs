@@ -103,7 +103,7 @@ pub(super) struct BeamSearch<'a> {
     pub(super) view: &'a View,
     pub(super) query: &'a Query,
     /// Number of candidates to keep (HNSW's ef). More improve recall.
-    pub(super) kept: usize,
+    pub(super) ef: usize,
     /// `None` accepts all rows.
     pub(super) accept: Option<Accept<'a>>,
     /// The search gives up after more rejected rows than this.
@@ -124,8 +124,8 @@ impl BeamSearch<'_> {
         entries: Vec<usize>,
         mut more: impl FnMut() -> Option<Vec<usize>>,
     ) -> Option<BestRows> {
-        let (mut visited, mut best, mut rejected) = (Visited::new(self.view.len()), BestRows::new(self.kept), 0);
-        let mut candidates = BinaryHeap::with_capacity(4 * self.kept.min(1024));
+        let (mut visited, mut best, mut rejected) = (Visited::new(self.view.len()), BestRows::new(self.ef), 0);
+        let mut candidates = BinaryHeap::with_capacity(4 * self.ef.min(1024));
         let mut near = Vec::with_capacity(64);
         let begin_at = |rows: Vec<usize>, visited: &mut Visited, near: &mut Vec<usize>| {
             near.extend(rows.into_iter().filter(|row| *row < self.view.len() && visited.insert(*row)));

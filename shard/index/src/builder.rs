@@ -167,8 +167,8 @@ pub(super) fn in_parallel<T: Sync, R: Send>(
     work: impl Fn(&[T]) -> Result<R, IndexError> + Sync,
 ) -> Result<Vec<R>, IndexError> {
     /// Fewer items are not worth another thread.
-    const WORTH_A_THREAD: usize = 4;
-    let part = items.len().div_ceil(threads.max(1)).max(WORTH_A_THREAD);
+    const MIN_ITEMS_PER_THREAD: usize = 4;
+    let part = items.len().div_ceil(threads.max(1)).max(MIN_ITEMS_PER_THREAD);
     let (mine, others) = items.split_at(part.min(items.len()));
     std::thread::scope(|scope| {
         let work = &work;

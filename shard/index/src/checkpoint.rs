@@ -22,8 +22,8 @@ const VERSION: u32 = 7;
 const ROW_HEAD: usize = 16;
 
 /// Serialises the first rows, as many as `levels`, and their graph. `levels`: see [`Builder::levels`](super::builder::Builder::levels).
-/// `passed`: see [`super::live::LiveIndex::verify`].
-pub(super) fn write(config: &IndexConfig, graph: &Graph, view: &View, levels: &[u8], passed: usize) -> Vec<u8> {
+/// `last_pass_rows`: see [`super::live::LiveIndex::verify`].
+pub(super) fn write(config: &IndexConfig, graph: &Graph, view: &View, levels: &[u8], last_pass_rows: usize) -> Vec<u8> {
     let indexed_rows = levels.len();
     let (layout, extra): (_, Vec<(u32, u32)>) = (config.layout(), graph.extra().pairs().collect());
     let copies: Vec<(u32, u32)> = {
@@ -35,7 +35,7 @@ pub(super) fn write(config: &IndexConfig, graph: &Graph, view: &View, levels: &[
     for number in [VERSION, layout.dimension as u32, u32::from(layout.low)] {
         bytes.extend_from_slice(&number.to_le_bytes());
     }
-    for number in [indexed_rows, copies.len(), extra.len(), passed] {
+    for number in [indexed_rows, copies.len(), extra.len(), last_pass_rows] {
         bytes.extend_from_slice(&(number as u64).to_le_bytes());
     }
     for number in 0..indexed_rows {
@@ -60,7 +60,7 @@ pub(super) fn write(config: &IndexConfig, graph: &Graph, view: &View, levels: &[
     bytes
 }
 
-/// Reads what [`write`] wrote. Also returns `passed`.
+/// Reads what [`write`] wrote. Also returns `last_pass_rows`.
 pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGeneration, usize), IndexError> {
     let (layout, mut input) = (config.layout(), Input(export));
     if &input.array()? != MAGIC {
@@ -72,7 +72,7 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
     if [input.small()?, input.small()?] != [layout.dimension as u32, u32::from(layout.low)] {
         return Err(damaged("another dimension or precision"));
     }
-    let [count, copies, extra, passed] = [input.large()?, input.large()?, input.large()?, input.large()?];
+    let [count, copies, extra, last_pass_rows] = [input.large()?, input.large()?, input.large()?, input.large()?];
     let (rows, graph) = (Rows::new(layout), Graph::default());
     let mut row = vec![0; ROW_HEAD + layout.dimension * (1 + usize::from(layout.low))];
     for _ in 0..count {
@@ -90,7 +90,7 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
         graph.add_extra([pair()?]);
     }
     let levels = read_links(&mut input, config.connectivity, &rows.view(), &graph)?;
-    Ok((IndexGeneration::restore(config, rows, graph, levels)?, passed.min(count)))
+    Ok((IndexGeneration::restore(config, rows, graph, levels)?, last_pass_rows.min(count)))
 }
 
 /// Fills `graph`. Returns the number of levels of each row.

@@ -23,7 +23,7 @@ const ROWS_PER_REJECTED: usize = 40;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SearchSize {
     /// Number of candidates to keep (HNSW's ef).
-    pub(super) kept: usize,
+    pub(super) ef: usize,
     /// Number of them to return.
     pub(super) wanted: usize,
 }
@@ -129,9 +129,9 @@ impl IndexGeneration {
 
     /// Makes searches reach those of `rows` that they miss, and returns the number of these.
     pub(super) fn ensure_reachable(&self, view: &View, rows: &[usize], threads: usize) -> Result<usize, IndexError> {
-        let kept = self.config.expansion_search;
+        let ef = self.config.expansion_search;
         let missed = in_parallel(rows, threads, |rows| {
-            Ok(rows.iter().filter_map(|row| self.graph.missing(view, *row, kept)).collect::<Vec<_>>())
+            Ok(rows.iter().filter_map(|row| self.graph.repair_links_for(view, *row, ef)).collect::<Vec<_>>())
         })?;
         let missed = missed.concat();
         self.graph.add_extra(missed.iter().flatten().copied());
@@ -154,7 +154,7 @@ impl IndexGeneration {
         let Some(allowed) = allowed else {
             let removed = self.rows.removed().min(indexed);
             let max_rejected = indexed / ROWS_PER_REJECTED;
-            let likely_rejected = size.kept * removed / (indexed - removed).max(1);
+            let likely_rejected = size.ef * removed / (indexed - removed).max(1);
             let by_graph = indexed >= self.config.exact_below && likely_rejected <= max_rejected;
             let found = by_graph.then(|| search.search_graph(max_rejected)).flatten();
             let scanned = if found.is_some() { indexed..view.len() } else { 0..view.len() };
@@ -162,7 +162,7 @@ impl IndexGeneration {
             found.extend(search.scan(scanned));
             return search.candidates(found);
         };
-        if let SearchMethod::Graph { max_rejected } = search_method(allowed.len(), indexed, size.kept)
+        if let SearchMethod::Graph { max_rejected } = search_method(allowed.len(), indexed, size.ef)
             && let Some(mut found) = search.search_graph(max_rejected)
         {
             found.extend(search.scan(indexed..view.len()));
@@ -210,10 +210,10 @@ impl Search<'_> {
     /// Searches the graph; `None` if the search gave up after `max_rejected` rows that it may not return.
     fn search_graph(&self, max_rejected: usize) -> Option<Vec<usize>> {
         let Self { view, query, accept, .. } = *self;
-        let (graph, kept) = (&self.generation.graph, self.size.kept.max(self.size.wanted));
+        let (graph, ef) = (&self.generation.graph, self.size.ef.max(self.size.wanted));
         let copies = graph.copies.read();
         if copies.is_empty() {
-            let found = graph.search(&BeamSearch { view, query, kept, accept, max_rejected })?;
+            let found = graph.search(&BeamSearch { view, query, ef, accept, max_rejected })?;
             return Some(found.into_rows().collect());
         }
         // A row also represents its duplicates, even after its own removal.
@@ -223,7 +223,7 @@ impl Search<'_> {
         };
         let accepted = |row: &usize| accept.is_none_or(|accept| accept(*row));
         let any = |row: usize| all(row).any(|row| accepted(&row));
-        let found = graph.search(&BeamSearch { view, query, kept, accept: Some(&any), max_rejected })?;
+        let found = graph.search(&BeamSearch { view, query, ef, accept: Some(&any), max_rejected })?;
         // There may be thousands of duplicates.
         let some = |row| all(row).filter(accepted).take(self.size.wanted);
         Some(found.into_rows().flat_map(some).collect())
@@ -251,10 +251,10 @@ impl Search<'_> {
         /// Number of rows in memory at a time.
         const CHUNK: usize = 1024;
         /// Candidates for each wanted row.
-        const SPARE: usize = 4;
+        const OVERSAMPLING: usize = 4;
         // A scan misses nothing. The spare candidates only make up for scores that were rounded to high bytes.
-        let kept = self.size.kept.min(SPARE * self.size.wanted).max(self.size.wanted);
-        let (mut best, mut chunk) = (BestRows::new(kept), Vec::with_capacity(CHUNK.min(allowed.len())));
+        let capacity = self.size.ef.min(OVERSAMPLING * self.size.wanted).max(self.size.wanted);
+        let (mut best, mut chunk) = (BestRows::new(capacity), Vec::with_capacity(CHUNK.min(allowed.len())));
         let mut finder = self.view.finder();
         allowed.for_each(&mut |number, key| {
             chunk.extend(finder.find(number, key));
@@ -270,7 +270,7 @@ impl Search<'_> {
     /// Offers `rows`, which ascend, to `best`.
     fn compare(&self, rows: &[usize], best: &mut BestRows) {
         /// Distance of the prefetch, in rows.
-        const AHEAD: usize = 16;
+        const PREFETCH_DISTANCE: usize = 16;
         let lives = |row: usize| !self.view.is_removed(row);
         if let [first, .., last] = *rows
             && last - first + 1 == rows.len()
@@ -278,7 +278,7 @@ impl Search<'_> {
             return self.compare_range(first..last + 1, best, lives);
         }
         let read = |(i, &row): (usize, &usize)| {
-            if let Some(&later) = rows.get(i + AHEAD) {
+            if let Some(&later) = rows.get(i + PREFETCH_DISTANCE) {
                 self.view.prefetch(later);
             }
             (row, self.view.row(row))
@@ -291,7 +291,7 @@ impl Search<'_> {
     }
 
     fn best(&self) -> BestRows {
-        BestRows::new(self.size.kept.max(self.size.wanted))
+        BestRows::new(self.size.ef.max(self.size.wanted))
     }
 
     /// Removes duplicates, and ranks `rows` by their full stored precision.

@@ -12,7 +12,7 @@ use super::quantize::{Query, dot_of_rows};
 use super::rows::View;
 
 /// Candidates of a quick search, which is enough to reach nearly every row.
-pub(super) const QUICK: usize = 24;
+pub(super) const QUICK_EF: usize = 24;
 /// Cosine of nearly equal rows, such as frames of a film.
 const NEARLY_EQUAL: f32 = 0.995;
 
@@ -156,20 +156,20 @@ impl Graph {
 
     /// `None` if a search for a row's own embedding finds the row, or only rows that are equally near. Otherwise the [`RepairLinks::pairs`] that
     /// are missing: links from the nearest rows that it finds, or an entry point if later searches might not visit these.
-    pub(super) fn missing(&self, view: &View, row: usize, kept: usize) -> Option<Vec<(u32, u32)>> {
+    pub(super) fn repair_links_for(&self, view: &View, row: usize, ef: usize) -> Option<Vec<(u32, u32)>> {
         const LINKS: usize = 3;
         let query = Query::new(&view.embedding(row));
         let own = query.score(&view.row(row));
         // Rejecting the row ends the search as soon as it finds it.
         let is_other = |other: usize| other != row;
         let (extra, mut quick, mut found) = (self.extra(), Vec::new(), Vec::new());
-        for kept in [QUICK.min(kept), kept] {
-            let walk = BeamSearch { view, query: &query, kept, accept: Some(&is_other), max_rejected: 0 };
+        for ef in [QUICK_EF.min(ef), ef] {
+            let walk = BeamSearch { view, query: &query, ef, accept: Some(&is_other), max_rejected: 0 };
             let best = walk.run(&extra.links, self.entries(&walk, &extra), || None)?;
             let rows = best.into_rows().map(|other| Scored::new(other, query.score(&view.row(other))));
             quick = std::mem::replace(&mut found, rows.collect());
             // The tolerance covers rounding.
-            if found.len() == kept && found.iter().all(|other| other.score() >= own - 1e-5) {
+            if found.len() == ef && found.iter().all(|other| other.score() >= own - 1e-5) {
                 return None;
             }
         }
@@ -177,9 +177,9 @@ impl Graph {
         // Links lead to the row as long as searches for it visit a row that they come from, quick ones, too: these rows must be clearly
         // nearer than others.
         let distance = |place: usize| found.get(place).map_or(0.0, |other| own - other.score());
-        let can_link = found.len() == kept
+        let can_link = found.len() == ef
             && distance(0) > (1.0 - NEARLY_EQUAL) * own
-            && distance(kept - 1) > 1.2 * distance(LINKS)
+            && distance(ef - 1) > 1.2 * distance(LINKS)
             && found.iter().take(LINKS).any(|from| quick.contains(from))
             && view.neighbours(row).all(|other| own - query.score(&view.row(other)) >= distance(0));
         let from = if can_link { found.iter().take(LINKS).map(|from| from.row()).collect() } else { vec![row] };
@@ -209,7 +209,7 @@ impl Graph {
     /// Finds another row of the graph with exactly the same embedding.
     pub(super) fn original_of(&self, view: &View, row: usize) -> Option<usize> {
         let query = Query::new(&view.embedding(row));
-        let walk = BeamSearch { view, query: &query, kept: QUICK, accept: None, max_rejected: usize::MAX };
+        let walk = BeamSearch { view, query: &query, ef: QUICK_EF, accept: None, max_rejected: usize::MAX };
         let (found, wanted) = (self.search(&walk)?, view.row(row));
         let same = |other: &usize| {
             let other = view.row(*other);

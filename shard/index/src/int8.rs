@@ -69,11 +69,11 @@ pub(super) fn prefetch<T>(row: &[T]) {
     #[cfg(target_arch = "x86_64")]
     {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        const LINE: usize = 64;
+        const CACHE_LINE: usize = 64;
         let (first, last) = (row.as_ptr().cast::<i8>(), size_of_val(row).saturating_sub(1));
         // SAFETY: a hint; it reads nothing, whatever the address. SSE is part of x86-64.
         let ask = |at| unsafe { _mm_prefetch::<_MM_HINT_T0>(first.wrapping_add(at)) };
-        (0..last / LINE + 1).for_each(|line| ask(line * LINE));
+        (0..last / CACHE_LINE + 1).for_each(|line| ask(line * CACHE_LINE));
         // Rows are not aligned: the last byte may lie one line further.
         ask(last);
     }

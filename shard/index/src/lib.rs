@@ -11,6 +11,7 @@ pub mod attributes;
 
 mod activity;
 mod allow_list;
+mod beam_search;
 mod builder;
 mod checkpoint;
 #[allow(unsafe_code)]
@@ -21,7 +22,6 @@ pub mod fuzzing;
 mod generation;
 mod graph;
 // `int8`, `memory` and `rows` use vector instructions, and memory that is read while other parts of it are written.
-mod beam_search;
 #[allow(unsafe_code)]
 mod int8;
 mod live;
@@ -54,13 +54,13 @@ pub enum Precision {
 
 impl Precision {
     /// Number of candidates to return beyond `k`. Their scores are rounded, so that some of the exact `k` best may rank below `k`.
-    /// `kept`: what the search keeps anyway.
-    fn extra_candidates(self, k: usize, kept: usize) -> usize {
+    /// `ef`: what the search keeps anyway.
+    fn extra_candidates(self, k: usize, ef: usize) -> usize {
         match self {
             Self::I16 => (k / 4).clamp(8, 64),
             // Eight bits cannot order candidates with similar scores. More of them cost little: the caller reads only the exact
             // embeddings of those that can be among the best.
-            Self::I8 => kept.saturating_sub(k).max(k).clamp(16, 128),
+            Self::I8 => ef.saturating_sub(k).max(k).clamp(16, 128),
         }
     }
 }
@@ -112,18 +112,18 @@ impl IndexConfig {
     }
 
     /// Number of candidates that a graph search keeps (HNSW's ef): the configured one times `accuracy`. If this index holds only the
-    /// random share `part` (0 to 1) of the vectors that are searched, that share is enough, plus three standard deviations.
-    fn effective_ef(&self, part: f64, accuracy: f32) -> usize {
-        const DEVIATIONS: f64 = 3.0;
-        let all = (self.expansion_search as f64 * f64::from(accuracy)).clamp(1.0, MOST_KEPT);
-        let here = all * part.clamp(0.0, 1.0);
-        let kept = here + DEVIATIONS * (here * (1.0 - part.clamp(0.0, 1.0))).sqrt();
-        kept.max(graph::QUICK as f64).min(all).ceil() as usize
+    /// random share `corpus_share` (0 to 1) of the vectors that are searched, that share is enough, plus three standard deviations.
+    fn effective_ef(&self, corpus_share: f64, accuracy: f32) -> usize {
+        const SIGMAS: f64 = 3.0;
+        let all = (self.expansion_search as f64 * f64::from(accuracy)).clamp(1.0, MAX_EF);
+        let here = all * corpus_share.clamp(0.0, 1.0);
+        let ef = here + SIGMAS * (here * (1.0 - corpus_share.clamp(0.0, 1.0))).sqrt();
+        ef.max(graph::QUICK_EF as f64).min(all).ceil() as usize
     }
 }
 
 /// Upper limit of the candidates that a search keeps.
-const MOST_KEPT: f64 = 100_000.0;
+const MAX_EF: f64 = 100_000.0;
 
 /// Errors of the index.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

@@ -18,7 +18,7 @@ use super::{Candidate, IndexConfig, IndexError, activity, checkpoint, validate};
 /// Share of removed vectors that triggers a rebuild: searches still visit them.
 const REBUILD_FRACTION: f64 = 0.25;
 /// Fewer removed vectors never trigger a rebuild.
-const REBUILD_AT_LEAST: usize = 64;
+const REBUILD_MIN_REMOVED: usize = 64;
 /// Most scans of new rows by one search, when images are replaced meanwhile.
 const MAX_RESCANS: usize = 4;
 /// Vectors that a rebuild inserts at once.
@@ -61,7 +61,7 @@ pub struct SearchOptions<'a> {
     pub accuracy: f32,
     /// The share (0 to 1) of all searched vectors that is in this index. The caller merges the results of several indexes, so that a
     /// small share needs fewer candidates.
-    pub part: f64,
+    pub corpus_share: f64,
     /// Return only these keys. If an image is replaced during the search, its new key is not in the list: the caller must detect that
     /// and search again.
     pub allowed: Option<&'a dyn AllowList>,
@@ -84,9 +84,9 @@ struct VerifyProgress {
     /// The next row to check.
     next: usize,
     /// Size of the graph at the start of the last complete pass.
-    passed: usize,
+    last_pass_rows: usize,
     /// Size of the graph at the start of this pass.
-    begun: usize,
+    pass_end: usize,
 }
 
 impl LiveIndex {
@@ -98,16 +98,16 @@ impl LiveIndex {
 
     /// Restores an [`Export`]. The caller removes the keys that were removed since, and inserts those above its watermark.
     pub fn restore(config: IndexConfig, export: impl Read) -> Result<Self, IndexError> {
-        let (generation, passed) = checkpoint::read(export, &config)?;
-        Ok(Self::with_generation(config, generation, passed))
+        let (generation, last_pass_rows) = checkpoint::read(export, &config)?;
+        Ok(Self::with_generation(config, generation, last_pass_rows))
     }
 
-    fn with_generation(config: IndexConfig, generation: IndexGeneration, passed: usize) -> Self {
+    fn with_generation(config: IndexConfig, generation: IndexGeneration, last_pass_rows: usize) -> Self {
         Self {
             config,
             generation: RwLock::new(Arc::new(generation)),
             removals: AtomicU64::new(0),
-            checked: Mutex::new(VerifyProgress { passed, ..VerifyProgress::default() }),
+            checked: Mutex::new(VerifyProgress { last_pass_rows, ..VerifyProgress::default() }),
             worker: Mutex::new(()),
         }
     }
@@ -143,19 +143,19 @@ impl LiveIndex {
     /// Returns the nearest vectors, best first (by score, then key): `k` and a few more, because scores are approximate and the caller
     /// ranks them again by the exact embeddings. Blocks on computation.
     pub fn search(&self, query: &[f32], k: usize) -> Result<Vec<Candidate>, IndexError> {
-        self.search_with(query, &SearchOptions { k, accuracy: 1.0, part: 1.0, allowed: None })
+        self.search_with(query, &SearchOptions { k, accuracy: 1.0, corpus_share: 1.0, allowed: None })
     }
 
     /// [`LiveIndex::search`] with options.
     pub fn search_with(&self, query: &[f32], options: &SearchOptions) -> Result<Vec<Candidate>, IndexError> {
-        let SearchOptions { k, accuracy, part, allowed } = *options;
+        let SearchOptions { k, accuracy, corpus_share, allowed } = *options;
         validate(query, self.config.dimension)?;
         if k == 0 {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let kept = self.config.effective_ef(part, accuracy);
-        let size = SearchSize { kept, wanted: k.saturating_add(self.config.precision.extra_candidates(k, kept)) };
+        let ef = self.config.effective_ef(corpus_share, accuracy);
+        let size = SearchSize { ef, wanted: k.saturating_add(self.config.precision.extra_candidates(k, ef)) };
         let generation = self.current();
         let mut seen = generation.rows.view().len();
         let mut removals = self.removals.load(Ordering::Acquire);
@@ -190,12 +190,12 @@ impl LiveIndex {
         let generation = self.current();
         let (indexed, mut checked) = (generation.graph.indexed_rows(), self.checked.lock());
         if checked.next == 0 {
-            if indexed <= checked.passed + checked.passed / RECHECK_GROWTH {
+            if indexed <= checked.last_pass_rows + checked.last_pass_rows / RECHECK_GROWTH {
                 return Ok(0);
             }
-            checked.begun = indexed;
+            checked.pass_end = indexed;
         }
-        let (from, end) = (checked.next, (checked.next + max).min(checked.begun));
+        let (from, end) = (checked.next, (checked.next + max).min(checked.pass_end));
         let view = generation.rows.view();
         let nodes = nodes(&view, from..end);
         let work = activity::ThrottleGuard::begin(self.config.threads);
@@ -204,8 +204,8 @@ impl LiveIndex {
             tracing::debug!(lost, "rows of a graph were unreachable and got new links");
         }
         checked.next = end;
-        if end == checked.begun {
-            *checked = VerifyProgress { passed: checked.begun, ..VerifyProgress::default() };
+        if end == checked.pass_end {
+            *checked = VerifyProgress { last_pass_rows: checked.pass_end, ..VerifyProgress::default() };
         }
         Ok(end - from)
     }
@@ -214,9 +214,10 @@ impl LiveIndex {
     pub fn export(&self) -> Export {
         let _worker = self.worker.lock();
         let generation = self.current();
-        let passed = self.checked.lock().passed;
+        let last_pass_rows = self.checked.lock().last_pass_rows;
         let levels = generation.levels();
-        let bytes = checkpoint::write(&self.config, &generation.graph, &generation.rows.view(), &levels, passed);
+        let bytes =
+            checkpoint::write(&self.config, &generation.graph, &generation.rows.view(), &levels, last_pass_rows);
         Export { bytes, watermark: watermark(&generation), count: levels.len() }
     }
 
@@ -224,7 +225,7 @@ impl LiveIndex {
     pub fn needs_rebuild(&self) -> bool {
         let generation = self.current();
         let removed = generation.rows.removed();
-        removed >= REBUILD_AT_LEAST && removed as f64 >= REBUILD_FRACTION * generation.rows.view().len() as f64
+        removed >= REBUILD_MIN_REMOVED && removed as f64 >= REBUILD_FRACTION * generation.rows.view().len() as f64
     }
 
     /// Rebuilds the index without removed vectors, and swaps it in. Searches and writes continue. Calls `may_continue` often, which may

@@ -59,10 +59,10 @@ fn ask_for_huge_pages<T>(memory: &[T]) {
     #[cfg(target_os = "linux")]
     {
         use rustix::mm::{Advice, madvise};
-        const HUGE: usize = 2 << 20;
+        const HUGE_PAGE: usize = 2 << 20;
         let range = memory.as_ptr_range();
-        let skipped = range.start.addr().next_multiple_of(HUGE) - range.start.addr();
-        let bytes = size_of_val(memory).saturating_sub(skipped) / HUGE * HUGE;
+        let skipped = range.start.addr().next_multiple_of(HUGE_PAGE) - range.start.addr();
+        let bytes = size_of_val(memory).saturating_sub(skipped) / HUGE_PAGE * HUGE_PAGE;
         if bytes > 0 {
             let first = range.start.wrapping_byte_add(skipped).cast_mut().cast();
             // SAFETY: a hint: whatever is in these pages, which are all within `memory`, stays there.

@@ -9,9 +9,13 @@ use super::int8::{self, dot_wide, dot_wide_each};
 use super::rows::Row;
 
 /// Largest stored number: a larger one would overflow when it is rounded to its high byte.
-const LARGEST: f32 = 32_639.0;
+const MAX_CODE: f32 = 32_639.0;
 /// Longest query, in units of its numbers, whose inner product with a row of bytes fits into 32 bits (by Cauchy and Schwarz).
-const LONGEST: f32 = 16_000_000.0;
+const MAX_QUERY_NORM: f32 = 16_000_000.0;
+/// Standard deviation of the error from rounding a number to its high byte: uniform over 256 steps, so 256 / √12.
+const ROUNDING_STD_DEV: f32 = 73.9;
+/// Standard deviations in the error bound of a row without low bytes.
+const SIGMAS: f32 = 6.0;
 
 /// Factors that turn the stored numbers of a row into those of its embedding.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -30,14 +34,14 @@ pub(super) fn encode(embedding: &[f32], high: &mut [i8], low: &mut [i8]) -> Scal
         low.fill(0);
         return Scales { whole: 0.0, high: 0.0 };
     }
-    let factor = LARGEST / largest;
+    let factor = MAX_CODE / largest;
     for ((x, high), low) in embedding.iter().zip(&mut *high).zip(low) {
-        let whole = nearest((x * factor).clamp(-LARGEST, LARGEST));
+        let whole = nearest((x * factor).clamp(-MAX_CODE, MAX_CODE));
         let rounded = (whole + 128) >> 8;
         (*high, *low) = (rounded as i8, (whole - (rounded << 8)) as i8);
     }
     let squares: f32 = high.iter().map(|x| f32::from(*x) * f32::from(*x)).sum();
-    Scales { whole: largest / LARGEST, high: (dot(embedding, embedding) / squares).sqrt() }
+    Scales { whole: largest / MAX_CODE, high: (dot(embedding, embedding) / squares).sqrt() }
 }
 
 /// Rounds to the nearest integer. `f32::round` would call the C library for each number.
@@ -64,7 +68,7 @@ impl Query {
     pub(super) fn new(embedding: &[f32]) -> Self {
         let largest = embedding.iter().fold(f32::MIN_POSITIVE, |most, x| x.abs().max(most));
         let length = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
-        let longest = LONGEST / (embedding.len() as f32).sqrt();
+        let longest = MAX_QUERY_NORM / (embedding.len() as f32).sqrt();
         let factor = (f32::from(i16::MAX) / largest).min(longest / length.max(f32::MIN_POSITIVE));
         let numbers = embedding.iter().map(|x| nearest(x * factor).clamp(-32_767, 32_767) as i16).collect();
         Self { numbers, scale: factor.recip(), length }
@@ -107,7 +111,7 @@ impl Query {
         // Errors of the row's rounding, the query's rounding, and the caller's own floating-point sum.
         let of_row = match row.low {
             Some(_) => half * row.scales.whole * self.length,
-            None => 6.0 * 73.9 * row.scales.whole * self.length,
+            None => SIGMAS * ROUNDING_STD_DEV * row.scales.whole * self.length,
         };
         of_row + half * self.scale * (1.0 + 1e-3) + numbers * f32::EPSILON
     }

@@ -12,7 +12,7 @@ use super::quantize::{Scales, decode, encode};
 
 /// Rows of the first segment. Each next segment is twice as large: small collections take little memory, and most rows of large ones are
 /// in huge pages.
-const FIRST: usize = 1024;
+const FIRST_SEGMENT_ROWS: usize = 1024;
 /// The scales, two f32, follow the high bytes of each row.
 const SCALES_BYTES: usize = 2 * size_of::<f32>();
 
@@ -46,10 +46,10 @@ impl Layout {
         self.stride() * (1 + usize::from(self.low)) + size_of::<u64>() + self.links * size_of::<u32>()
     }
 
-    /// Position of a row's high bytes in its segment, in rows. Blocks of [`FIRST`] rows alternate: high bytes, low bytes.
+    /// Position of a row's high bytes in its segment, in rows. Blocks of [`FIRST_SEGMENT_ROWS`] rows alternate: high bytes, low bytes.
     #[inline]
     fn high(self, at: usize) -> usize {
-        at + if self.low { at / FIRST * FIRST } else { 0 }
+        at + if self.low { at / FIRST_SEGMENT_ROWS * FIRST_SEGMENT_ROWS } else { 0 }
     }
 
     /// Reads the row at `address`.
@@ -62,7 +62,7 @@ impl Layout {
             // SAFETY: by the caller's promise these bytes were written, and do not change.
             unsafe { std::slice::from_raw_parts(first, self.stride()) }
         };
-        let low = self.low.then(|| &bytes(address + FIRST * self.stride())[..self.dimension]);
+        let low = self.low.then(|| &bytes(address + FIRST_SEGMENT_ROWS * self.stride())[..self.dimension]);
         row(bytes(address), low)
     }
 }
@@ -95,7 +95,7 @@ struct Segment {
 impl Segment {
     /// An empty segment.
     fn new(number: usize, layout: Layout) -> Self {
-        let rows = FIRST << number;
+        let rows = FIRST_SEGMENT_ROWS << number;
         Self {
             keys: WriteOnce::new(rows),
             bytes: WriteOnce::new(rows * layout.stride() * (1 + usize::from(layout.low))),
@@ -108,8 +108,8 @@ impl Segment {
 /// The number of a row's segment, and the row's position in it.
 #[inline]
 fn locate(row: usize) -> (usize, usize) {
-    let segment = (row / FIRST + 1).ilog2() as usize;
-    (segment, row - ((1 << segment) - 1) * FIRST)
+    let segment = (row / FIRST_SEGMENT_ROWS + 1).ilog2() as usize;
+    (segment, row - ((1 << segment) - 1) * FIRST_SEGMENT_ROWS)
 }
 
 /// All rows, numbered in the order of insertion. Their keys ascend.
@@ -159,7 +159,7 @@ impl Rows {
             segment.bytes.write(high, row.high);
             segment.bytes.write(high + dimension, &bytes_of(row.scales));
             if let Some(low) = row.low {
-                segment.bytes.write(high + FIRST * self.layout.stride(), low);
+                segment.bytes.write(high + FIRST_SEGMENT_ROWS * self.layout.stride(), low);
             }
         }
         self.len.store(view.len + 1, Ordering::Release);
@@ -216,7 +216,7 @@ impl View {
         // SAFETY: rows before `len` are written, and never again.
         let read = |at: usize| unsafe { segment.bytes.read(at * stride..(at + 1) * stride) };
         let high = self.layout.high(at);
-        row(read(high), self.layout.low.then(|| &read(FIRST + high)[..self.layout.dimension]))
+        row(read(high), self.layout.low.then(|| &read(FIRST_SEGMENT_ROWS + high)[..self.layout.dimension]))
     }
 
     /// Prefetches what [`Query::rough`](super::quantize::Query::rough) reads of a row. [`View::row`] would read the
@@ -231,23 +231,26 @@ impl View {
 
     /// The rows of a range, in contiguous parts. Faster than [`View::row`] for each.
     pub(super) fn parts(&self, range: Range<usize>) -> impl Iterator<Item = impl Iterator<Item = (usize, Row<'_>)>> {
-        const AHEAD: usize = 8;
+        const PREFETCH_DISTANCE: usize = 8;
         let (mut next, end, stride) = (range.start, range.end.min(self.len), self.layout.stride());
         std::iter::from_fn(move || {
             if next >= end {
                 return None;
             }
             let (from, (segment, at)) = (next, self.locate(next));
-            let count = (end - from).min(FIRST - at % FIRST);
+            let count = (end - from).min(FIRST_SEGMENT_ROWS - at % FIRST_SEGMENT_ROWS);
             next += count;
             // SAFETY: rows before `len` are written, and never again.
             let read = |at: usize| unsafe { segment.bytes.read(at * stride..(at + count) * stride) };
             let high = self.layout.high(at);
-            let low = if self.layout.low { read(FIRST + high) } else { &[] };
+            let low = if self.layout.low { read(FIRST_SEGMENT_ROWS + high) } else { &[] };
             let rows = read(high);
             Some(rows.chunks_exact(stride).enumerate().map(move |(i, high)| {
                 // The hardware prefetcher stops at the end of a page.
-                prefetch(rows.get((i + AHEAD) * stride..(i + AHEAD + 1) * stride).unwrap_or_default());
+                prefetch(
+                    rows.get((i + PREFETCH_DISTANCE) * stride..(i + PREFETCH_DISTANCE + 1) * stride)
+                        .unwrap_or_default(),
+                );
                 let low = self.layout.low.then(|| &low[i * stride..][..self.layout.dimension]);
                 (from + i, row(high, low))
             }))

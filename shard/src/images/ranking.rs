@@ -217,7 +217,9 @@ impl NearestSearch<'_> {
         let part = slots.map_or(1.0, |slots| slots.len() as f64 / f64::from(SLOTS));
         let search = |selection: Option<&Selection>| {
             let allowed = selection.map(|selection| selection as &dyn AllowList);
-            collection.index.search_with(self.query.embedding, &SearchOptions { k, accuracy, part, allowed })
+            collection
+                .index
+                .search_with(self.query.embedding, &SearchOptions { k, accuracy, corpus_share: part, allowed })
         };
         if let Some(filter) = filter {
             let selection = collection.attributes.read().select(filter);

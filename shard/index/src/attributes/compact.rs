@@ -9,7 +9,7 @@ use roaring::RoaringBitmap;
 use super::{AttributeIndex, Inserted};
 
 /// Fewer removed records never trigger a compaction.
-const AT_LEAST: usize = 4096;
+const MIN_REMOVED: usize = 4096;
 
 /// A record that was inserted during a compaction.
 pub(super) struct Added {
@@ -61,7 +61,7 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
 impl AttributeIndex {
     fn is_mostly_removed(&self) -> bool {
         let (rows, living) = (self.keys.len(), self.living.len() as usize);
-        rows - living >= AT_LEAST.max(living)
+        rows - living >= MIN_REMOVED.max(living)
     }
 
     /// Applies the changes of `index` since its rows `living` were read: inserts `added`, and removes what was removed.

@@ -8,11 +8,11 @@ use roaring::RoaringBitmap;
 
 /// New values are in a short list of their own, so that an insert moves few of them. It is merged into the long list once it has this
 /// many values…
-const RECENT_AT_LEAST: usize = 2048;
+const MERGE_MIN_VALUES: usize = 2048;
 /// …and this fraction of the long list.
-const RECENT_PART: usize = 512;
+const MERGE_DIVISOR: usize = 512;
 /// Up to this fraction of all rows it is faster to sort the found ones than to fill a bitmap.
-const FEW: usize = 512;
+const SPARSE_DIVISOR: usize = 512;
 
 /// Values of one type, each with its row.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl<T: Ord + Copy> Ordered<T> {
     pub(super) fn insert(&mut self, value: T, row: u32) {
         let at = self.recent.partition_point(|entry| *entry <= (value, row));
         self.recent.insert(at, (value, row));
-        if self.recent.len() >= RECENT_AT_LEAST.max(self.old.len() / RECENT_PART) {
+        if self.recent.len() >= MERGE_MIN_VALUES.max(self.old.len() / MERGE_DIVISOR) {
             self.merge();
         }
     }
@@ -71,7 +71,7 @@ impl<T: Ord + Copy> Ordered<T> {
             &inside[..inside.partition_point(|(value, _)| compare(*value) == Ordering::Equal)]
         });
         let inside = old.iter().chain(recent).map(|(_, row)| *row);
-        if (old.len() + recent.len()) * FEW <= rows {
+        if (old.len() + recent.len()) * SPARSE_DIVISOR <= rows {
             let mut few: Vec<u32> = inside.collect();
             few.sort_unstable();
             return few.into_iter().collect();

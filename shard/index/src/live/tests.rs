@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::*;
-use crate::graph::QUICK;
+use crate::graph::QUICK_EF;
 use crate::{Precision, dot};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -28,7 +28,7 @@ fn first(index: &LiveIndex, query: &[f32]) -> Option<u64> {
 #[test]
 fn a_part_of_the_vectors_needs_fewer_candidates() {
     let config = IndexConfig { expansion_search: 128, ..IndexConfig::new(DIMENSION) };
-    assert_eq!([1.0, 1.0 / 3.0, 0.01].map(|part| config.effective_ef(part, 1.0)), [128, 59, QUICK]);
+    assert_eq!([1.0, 1.0 / 3.0, 0.01].map(|corpus_share| config.effective_ef(corpus_share, 1.0)), [128, 59, QUICK_EF]);
     assert_eq!([0.0, 0.5, 4.0, 1e9].map(|accuracy| config.effective_ef(1.0, accuracy)), [1, 64, 512, 100_000]);
     assert_eq!(IndexConfig { expansion_search: 16, ..config }.effective_ef(0.1, 1.0), 16);
 }

@@ -72,7 +72,7 @@ fn row(
 ) {
     const TIMES: usize = 5;
     let options =
-        SearchOptions { k: K, accuracy, part: 1.0, allowed: allowed.map(|allowed| allowed as &dyn AllowList) };
+        SearchOptions { k: K, accuracy, corpus_share: 1.0, allowed: allowed.map(|allowed| allowed as &dyn AllowList) };
     let begun = cpu_time();
     let found: Vec<_> =
         (0..TIMES * queries.len()).map(|i| index.search_with(&queries[i % queries.len()], &options).unwrap()).collect();

@@ -184,7 +184,7 @@ fn filtered_searches_have_high_recall() {
                 }
                 let count = (share * order.len() as f64) as usize;
                 let allowed = Allowed(order[..count].iter().map(|i| key(*i)).collect());
-                let options = SearchOptions { k: 10, accuracy: 1.0, part: 1.0, allowed: Some(&allowed) };
+                let options = SearchOptions { k: 10, accuracy: 1.0, corpus_share: 1.0, allowed: Some(&allowed) };
                 let hits = index.search_with(query, &options).unwrap();
                 assert!(hits.iter().all(|hit| allowed.contains(hit.key)) && hits.len() >= count.min(10));
                 let best = exact(&vectors, query, 10, |key| allowed.contains(key));
