@@ -14,7 +14,7 @@ use crate::group::RaftTimings;
 use crate::images::{ImagesConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, MemoryShares};
 use omma_encoder::{Device, EncoderConfig, ModelSource};
-use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, Precision};
+use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, Quantization};
 
 /// Flags of a shard node.
 #[derive(Debug, Clone, clap::Args)]
@@ -68,7 +68,7 @@ pub struct ShardArgs {
     /// (1 byte: less memory, but each search reads more embeddings). Hits are always ranked by the exact f32 embeddings. A
     /// change rebuilds the graphs.
     #[arg(long)]
-    pub quantization: Option<Precision>,
+    pub quantization: Option<Quantization>,
     /// Candidates that a search of an HNSW graph keeps (efSearch): more give better recall and take longer. A query's accuracy
     /// multiplies them. The shard groups of a collection divide them among their graphs. A query for more hits than this keeps
     /// as many as it asks for.

@@ -19,7 +19,7 @@ use super::*;
 use crate::random_attributes::attributes as some_attributes;
 use crate::store::Store;
 use omma_index::attributes::{AttributeIndex, export};
-use omma_index::{IndexConfig, LiveIndex, Precision};
+use omma_index::{IndexConfig, LiveIndex, Quantization};
 
 /// Time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -105,9 +105,9 @@ fn pictures() -> Vec<Vec<u8>> {
 }
 
 fn a_graph(precision: u8) -> Vec<u8> {
-    let precision = [Precision::I16, Precision::I8][usize::from(precision % 2)];
+    let precision = [Quantization::I16, Quantization::I8][usize::from(precision % 2)];
     let small = IndexConfig {
-        precision,
+        quantization: precision,
         connectivity: 4,
         expansion_add: 16,
         expansion_search: 16,

@@ -6,7 +6,7 @@
 use std::hint::black_box;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use omma_index::{IndexConfig, LiveIndex, Precision, dot};
+use omma_index::{IndexConfig, LiveIndex, Quantization, dot};
 
 #[path = "../../benches/vectors/mod.rs"]
 mod vectors;
@@ -17,9 +17,9 @@ const GRAPH: usize = 5_000;
 const K: usize = 10;
 
 /// Nothing is in the graph yet.
-fn index(vectors: &[Vec<f32>], precision: Precision) -> LiveIndex {
+fn index(vectors: &[Vec<f32>], quantization: Quantization) -> LiveIndex {
     // One thread, so that times are CPU times.
-    let config = IndexConfig { precision, threads: 1, ..IndexConfig::new(DIMENSION) };
+    let config = IndexConfig { quantization, threads: 1, ..IndexConfig::new(DIMENSION) };
     let index = LiveIndex::new(config).expect("an index");
     vectors.iter().zip(1..).for_each(|(vector, key)| index.insert(key, vector));
     index
@@ -28,14 +28,14 @@ fn index(vectors: &[Vec<f32>], precision: Precision) -> LiveIndex {
 fn graph(c: &mut Criterion) {
     let all = clustered(1, GRAPH + 200, DIMENSION);
     let (base, queries) = all.split_at(GRAPH);
-    for precision in [Precision::I16, Precision::I8] {
-        let mut group = c.benchmark_group(format!("graph/{precision:?}"));
+    for quantization in [Quantization::I16, Quantization::I8] {
+        let mut group = c.benchmark_group(format!("graph/{quantization:?}"));
         group.sample_size(10).throughput(Throughput::Elements(500));
         group.bench_function("insert 500 into an empty one", |b| {
             let link = |index: LiveIndex| index.link(500).expect("an insert");
-            b.iter_batched(|| index(&base[..500], precision), link, BatchSize::PerIteration);
+            b.iter_batched(|| index(&base[..500], quantization), link, BatchSize::PerIteration);
         });
-        let index = index(base, precision);
+        let index = index(base, quantization);
         while index.link(1_000).expect("an insert") > 0 {}
         let mut at = 0;
         group.sample_size(50).throughput(Throughput::Elements(1));
@@ -51,7 +51,7 @@ fn graph(c: &mut Criterion) {
 
 fn unindexed(c: &mut Criterion) {
     let all = clustered(2, 2_001, DIMENSION);
-    let index = index(&all[1..], Precision::I16);
+    let index = index(&all[1..], Quantization::I16);
     c.bench_function("unindexed/search 2000", |b| b.iter(|| black_box(index.search(&all[0], K).expect("hits"))));
     c.bench_function("dot/512", |b| b.iter(|| black_box(dot(black_box(&all[0]), black_box(&all[1])))));
 }

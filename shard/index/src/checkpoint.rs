@@ -70,7 +70,7 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
         return Err(damaged("another version"));
     }
     if [input.small()?, input.small()?] != [layout.dimension as u32, u32::from(layout.low)] {
-        return Err(damaged("another dimension or precision"));
+        return Err(damaged("another dimension or quantization"));
     }
     let [count, copies, extra, last_pass_rows] = [input.large()?, input.large()?, input.large()?, input.large()?];
     let (rows, graph) = (Rows::new(layout), Graph::default());

@@ -1,7 +1,7 @@
 //! Fuzzing of vector indexes in checkpoints.
 
 use super::live::LiveIndex;
-use super::{IndexConfig, Precision};
+use super::{IndexConfig, Quantization};
 
 /// The first byte chooses the precision; the others are an exported index. If they are valid, searches it, inserts into
 /// it and exports it: a neighbour that does not exist would be read from foreign memory.
@@ -9,10 +9,10 @@ use super::{IndexConfig, Precision};
 /// # Panics
 /// If a valid index cannot be used.
 pub fn graph(bytes: &[u8]) {
-    let Some((precision, bytes)) = bytes.split_first() else { return };
-    let precision = [Precision::I16, Precision::I8][usize::from(precision % 2)];
+    let Some((quantization, bytes)) = bytes.split_first() else { return };
+    let quantization = [Quantization::I16, Quantization::I8][usize::from(quantization % 2)];
     let small = IndexConfig {
-        precision,
+        quantization,
         connectivity: 4,
         expansion_add: 16,
         expansion_search: 16,

@@ -42,9 +42,9 @@ pub use live::{Export, IndexStats, LiveIndex, SearchOptions};
 
 use rows::Layout;
 
-/// Precision of embeddings in the index. The caller keeps the exact embeddings and ranks hits by them.
+/// How embeddings are quantized in the index. The caller keeps the exact embeddings and ranks hits by them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-pub enum Precision {
+pub enum Quantization {
     /// 2 bytes per dimension, as scaled 16-bit integers. Searches walk the graph by the first byte, and rank by both.
     #[default]
     I16,
@@ -52,7 +52,7 @@ pub enum Precision {
     I8,
 }
 
-impl Precision {
+impl Quantization {
     /// Number of candidates to return beyond `k`. Their scores are rounded, so that some of the exact `k` best may rank below `k`.
     /// `ef`: what the search keeps anyway.
     fn extra_candidates(self, k: usize, ef: usize) -> usize {
@@ -71,7 +71,7 @@ pub struct IndexConfig {
     /// Numbers per embedding, at least 1.
     pub dimension: usize,
     /// Bytes for each number.
-    pub precision: Precision,
+    pub quantization: Quantization,
     /// HNSW's M: links per node and level (twice that on the ground level).
     pub connectivity: usize,
     /// HNSW's efConstruction: how many candidates an insert looks at.
@@ -96,7 +96,7 @@ impl IndexConfig {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             dimension,
-            precision: Precision::default(),
+            quantization: Quantization::default(),
             connectivity: 16,
             expansion_add: 128,
             expansion_search: DEFAULT_EXPANSION_SEARCH,
@@ -106,7 +106,7 @@ impl IndexConfig {
     }
 
     fn layout(&self) -> Layout {
-        let (dimension, low) = (self.dimension, self.precision != Precision::I8);
+        let (dimension, low) = (self.dimension, self.quantization != Quantization::I8);
         // HNSW links twice as many on the ground level.
         Layout { dimension, low, links: 2 * self.connectivity }
     }

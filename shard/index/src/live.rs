@@ -155,7 +155,7 @@ impl LiveIndex {
         }
         activity::note_search();
         let ef = self.config.effective_ef(corpus_share, accuracy);
-        let size = SearchSize { ef, wanted: k.saturating_add(self.config.precision.extra_candidates(k, ef)) };
+        let size = SearchSize { ef, wanted: k.saturating_add(self.config.quantization.extra_candidates(k, ef)) };
         let generation = self.current();
         let mut seen = generation.rows.view().len();
         let mut removals = self.removals.load(Ordering::Acquire);

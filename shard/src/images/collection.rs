@@ -13,7 +13,7 @@ use super::record_cache::RecordCache;
 use crate::disk_space::DiskSpace;
 use crate::group::state_machine::StateError;
 use omma_index::attributes::AttributeIndex;
-use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, LiveIndex, Precision};
+use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, LiveIndex};
 
 /// Default size of the cache of recently read records, in bytes.
 const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
@@ -22,7 +22,7 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 #[derive(Debug, Clone)]
 pub struct ImagesConfig {
     /// Precision of the vectors in the index; `None`: the default. Records keep f32, which ranks the hits.
-    pub precision: Option<Precision>,
+    pub precision: Option<omma_index::Quantization>,
     /// Threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
     /// Candidates that a search of a graph keeps: see [`omma_index::IndexConfig`].
@@ -49,11 +49,17 @@ impl ImagesConfig {
     pub(super) fn index(&self, stored: &StoredCollection) -> IndexConfig {
         let precision = match stored.quantization() {
             Quantization::Unspecified => self.precision.unwrap_or_default(),
-            Quantization::I16 => Precision::I16,
-            Quantization::I8 => Precision::I8,
+            Quantization::I16 => omma_index::Quantization::I16,
+            Quantization::I8 => omma_index::Quantization::I8,
         };
         let Self { index_threads: threads, expansion_search, exact_below, .. } = *self;
-        IndexConfig { precision, threads, expansion_search, exact_below, ..IndexConfig::new(stored.dimension as usize) }
+        IndexConfig {
+            quantization: precision,
+            threads,
+            expansion_search,
+            exact_below,
+            ..IndexConfig::new(stored.dimension as usize)
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use super::tests::WITH_EMBEDDING;
 use super::{ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::store::Store;
-use omma_index::Precision;
+use omma_index::Quantization;
 
 pub(super) const UID: u64 = 7;
 pub(super) const DIMENSION: usize = 8;
@@ -89,7 +89,7 @@ pub(super) struct Replica {
 impl Replica {
     pub(super) fn open(folder: PathBuf) -> Self {
         let store = Store::open(&folder, 16 << 20).unwrap();
-        let config = ImagesConfig { precision: Some(Precision::I16), index_threads: 1, ..ImagesConfig::default() };
+        let config = ImagesConfig { precision: Some(Quantization::I16), index_threads: 1, ..ImagesConfig::default() };
         Self { state: ImageState::open(store, 1, &config).unwrap(), folder }
     }
 

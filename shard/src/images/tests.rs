@@ -23,7 +23,7 @@ use super::replica_data::ReplicaData;
 use super::{ImageFields, ImageQuery, ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
 use crate::store::Store;
-use omma_index::{Precision, dot};
+use omma_index::{Quantization, dot};
 
 pub(super) const DIMENSION: usize = 16;
 pub(super) const UID: u64 = 7;
@@ -37,7 +37,7 @@ pub(super) fn seed() -> u64 {
 
 pub(super) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let config = ImagesConfig { precision: Some(Precision::I16), index_threads: 2, ..ImagesConfig::default() };
+    let config = ImagesConfig { precision: Some(Quantization::I16), index_threads: 2, ..ImagesConfig::default() };
     ImageState::open(store, 1, &config).unwrap()
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::*;
 use crate::graph::QUICK_EF;
-use crate::{Precision, dot};
+use crate::{Quantization, dot};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
@@ -143,7 +143,7 @@ fn a_checkpoint_restores_the_whole_graph() {
         let cut = LiveIndex::restore(config.clone(), &export.bytes[..cut]);
         assert!(matches!(cut, Err(IndexError::Checkpoint(_))));
     }
-    let other = LiveIndex::restore(IndexConfig { precision: Precision::I8, ..config }, export.bytes.as_slice());
+    let other = LiveIndex::restore(IndexConfig { quantization: Quantization::I8, ..config }, export.bytes.as_slice());
     assert!(matches!(other, Err(IndexError::Checkpoint(_))));
 }
 

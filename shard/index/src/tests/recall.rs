@@ -76,16 +76,16 @@ pub(crate) fn indexed(vectors: &[Vec<f32>], config: IndexConfig) -> LiveIndex {
 fn searches_have_high_recall() {
     type Data = fn(&mut SmallRng, usize, usize, usize) -> Vec<Vec<f32>>;
     let rng = || SmallRng::seed_from_u64(12);
-    for (name, data, dimension, precision, floor) in [
-        ("clustered", clustered as Data, 64, Precision::I16, 0.99),
-        ("clustered", clustered, 256, Precision::I16, 0.99),
-        ("clustered, one byte", clustered, 256, Precision::I8, 0.98),
-        ("overlapping", overlapping, 256, Precision::I16, 0.98),
-        ("overlapping, one byte", overlapping, 256, Precision::I8, 0.97),
+    for (name, data, dimension, quantization, floor) in [
+        ("clustered", clustered as Data, 64, Quantization::I16, 0.99),
+        ("clustered", clustered, 256, Quantization::I16, 0.99),
+        ("clustered, one byte", clustered, 256, Quantization::I8, 0.98),
+        ("overlapping", overlapping, 256, Quantization::I16, 0.98),
+        ("overlapping, one byte", overlapping, 256, Quantization::I8, 0.97),
     ] {
         let vectors = data(&mut rng(), 3060, dimension, 40);
         let (base, queries) = vectors.split_at(3000);
-        let config = IndexConfig { precision, ..IndexConfig::new(dimension) };
+        let config = IndexConfig { quantization, ..IndexConfig::new(dimension) };
         let index = indexed(base, config.clone());
         let export = index.export();
         for index in [&index, &LiveIndex::restore(config, export.bytes.as_slice()).unwrap()] {
@@ -108,7 +108,7 @@ fn one_byte_per_number_suffices_for_uneven_embeddings() {
         vectors.iter_mut().for_each(change);
         let vectors: Vec<_> = vectors.into_iter().map(of_unit_length).collect();
         let (base, queries) = vectors.split_at(3000);
-        let index = indexed(base, IndexConfig { precision: Precision::I8, ..IndexConfig::new(256) });
+        let index = indexed(base, IndexConfig { quantization: Quantization::I8, ..IndexConfig::new(256) });
         let recall = recall(&index, base, queries, 10);
         assert!(recall >= 0.97, "{name}: recall {recall}");
     }
@@ -123,14 +123,14 @@ fn nearly_equal_embeddings_stay_in_the_graph() {
         |scene: &Vec<f32>| of_unit_length(scene.iter().map(|x| x + 1e-3 * rng.random_range(-1.0..1.0f32)).collect());
     let frames: Vec<Vec<f32>> =
         scenes.iter().flat_map(|scene| (0..150).map(|_| frame(scene)).collect::<Vec<_>>()).collect();
-    for precision in [Precision::I16, Precision::I8] {
-        let index = indexed(&frames, IndexConfig { precision, ..IndexConfig::new(256) });
+    for quantization in [Quantization::I16, Quantization::I8] {
+        let index = indexed(&frames, IndexConfig { quantization, ..IndexConfig::new(256) });
         let is_found =
             |(i, frame): (usize, &Vec<f32>)| index.search(frame, 1).unwrap().iter().any(|hit| hit.key == key(i));
         let found = frames.iter().enumerate().map(is_found).filter(|found| *found).count();
         // Rounding to one byte makes some frames equal.
         assert!(
-            precision == Precision::I8 || found + frames.len() / 200 >= frames.len(),
+            quantization == Quantization::I8 || found + frames.len() / 200 >= frames.len(),
             "only {found} frames are found"
         );
         while index.verify(1000).unwrap() > 0 {}

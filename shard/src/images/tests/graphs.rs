@@ -15,7 +15,6 @@ use super::{DIMENSION, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::StateMachine;
 use crate::images::{ImageState, checkpoint, keys, offline};
 use crate::store::Store;
-use omma_index::Precision;
 
 /// The graph of nearly equal images is not connected.
 #[test]
@@ -102,7 +101,8 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
     state.flush().unwrap();
     drop(state);
 
-    let [i16, i8] = [Precision::I16, Precision::I8].map(|p| ImagesConfig { precision: Some(p), ..Default::default() });
+    let [i16, i8] = [omma_index::Quantization::I16, omma_index::Quantization::I8]
+        .map(|p| ImagesConfig { precision: Some(p), ..Default::default() });
     let preload = async || Preloads::begin(dir.path(), &i16, 1).take(1).await;
     let (fitting, other) = (preload().await, preload().await);
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
@@ -187,22 +187,22 @@ fn graphs_use_the_quantization_of_the_collection() {
         Command::Put(put) => Command::Put(PutRecords { quantization: quantization.into(), ..put }),
         other => other,
     };
-    let precision = |state: &ImageState| state.data().collections.live(UID).unwrap().index.config().precision;
+    let precision = |state: &ImageState| state.data().collections.live(UID).unwrap().index.config().quantization;
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items[..2_400].chunks(100)) {
         apply(&state, index, quantized(chunk, Quantization::I8));
     }
-    assert_eq!(precision(&state), Precision::I8);
+    assert_eq!(precision(&state), omma_index::Quantization::I8);
     until("a checkpoint is written", || state.stats().checkpoint > 0);
     let covered = state.stats().checkpoint;
     state.flush().unwrap();
     drop(state);
 
     let state = open(&dir);
-    assert!(precision(&state) == Precision::I8 && state.stats().checkpoint >= covered);
+    assert!(precision(&state) == omma_index::Quantization::I8 && state.stats().checkpoint >= covered);
     // An older coordinator does not know quantization: the collection keeps its own.
     apply(&state, 25, quantized(&items[2_400..], Quantization::Unspecified));
-    assert_eq!(precision(&state), Precision::I8);
+    assert_eq!(precision(&state), omma_index::Quantization::I8);
     for (id, v) in items.iter().step_by(83) {
         let hit = &state.search(UID, v, 1, false).unwrap()[0];
         assert!(hit.id == *id && (hit.score - 1.0).abs() < 1e-5, "{hit:?} for {id}: ranked by the stored embedding");
@@ -212,5 +212,5 @@ fn graphs_use_the_quantization_of_the_collection() {
     let follower = open(&other);
     let (raft, chunks) = state.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
-    assert_eq!(precision(&follower), Precision::I8);
+    assert_eq!(precision(&follower), omma_index::Quantization::I8);
 }
