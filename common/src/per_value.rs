@@ -19,15 +19,16 @@ impl HitsPerValue {
         Self { most, kept: HashMap::new() }
     }
 
-    /// Whether to keep the next hit. A hit without a value is kept. A list of strings counts for each of its strings.
-    pub fn keeps(&mut self, value: Option<&AttributeValue>) -> bool {
+    /// Admits and counts the next hit, unless its value is full. A hit without a value is admitted.
+    /// A list of strings counts for each of its strings.
+    pub fn try_admit(&mut self, value: Option<&AttributeValue>) -> bool {
         self.admit(value, usize::MAX)
     }
 
-    /// As [`HitsPerValue::keeps`], for a shard group, which sees only some of the hits: refuses only those that are
+    /// As [`HitsPerValue::try_admit`], for a shard group, which sees only some of the hits: refuses only those that are
     /// refused whatever the others are. So a hit with several values does not count. If another group fills one of its
     /// values, the rest stay free.
-    pub fn may_keep(&mut self, value: Option<&AttributeValue>) -> bool {
+    pub fn try_admit_partial(&mut self, value: Option<&AttributeValue>) -> bool {
         self.admit(value, 1)
     }
 
@@ -144,7 +145,7 @@ mod tests {
             (None, true),
             (None, true),
         ] {
-            assert_eq!(hits.keeps(value.as_ref()), kept, "{value:?}");
+            assert_eq!(hits.try_admit(value.as_ref()), kept, "{value:?}");
         }
         assert_eq!(hits.full_among(list(&["7", "5"]).as_ref()), single_values(list(&["5"]).as_ref()));
     }

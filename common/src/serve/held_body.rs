@@ -1,4 +1,4 @@
-//! The body of a response that keeps what belongs to it until the client has taken it.
+//! A response body that holds a guard until it is sent.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -95,7 +95,7 @@ impl<'a> BestHits<'a> {
     /// Keeps the next best hit, if there is room for it.
     fn offer(&mut self, hit: GroupHit) {
         let value = self.query.by.as_ref().and_then(|by| hit.attributes.get(&by.attribute));
-        if self.hits.len() == self.query.k || !self.values.keeps(value) {
+        if self.hits.len() == self.query.k || !self.values.try_admit(value) {
             return;
         }
         self.full.extend(self.values.full_among(value));

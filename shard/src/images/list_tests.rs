@@ -102,7 +102,7 @@ fn per_value(history: &mut History, state: &ImageState, filter: &Filter, name: &
     all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
     let without: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
     let mut values = HitsPerValue::new(most);
-    all.retain(|(_, id)| !without.contains(id) && values.may_keep(history.model[*id].1.get(name)));
+    all.retain(|(_, id)| !without.contains(id) && values.try_admit_partial(history.model[*id].1.get(name)));
     let by = GroupHitsBy { attribute: name.to_owned(), max_hits: most as u32, without };
     let query = ImageQuery { embedding, k: K, accuracy: 1.0, filter: Some(filter), slots: None, attributes: true };
     let hits = state.search_per_value(UID, &query, &by).unwrap();

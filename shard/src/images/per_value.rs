@@ -14,7 +14,7 @@ use omma_index::attributes::matches;
 
 impl ImageState {
     /// As [`ImageState::search_in`], with at most `by.max_hits` hits per value and without the images `by.without`.
-    /// Hits with several values do not count towards the limit: see [`HitsPerValue::may_keep`]. Returns all attributes,
+    /// Hits with several values do not count towards the limit: see [`HitsPerValue::try_admit_partial`]. Returns all attributes,
     /// and the colours if the limit is for them. Once a value has all its hits, the search is repeated without that value,
     /// so that many images of one value cannot push out the others.
     pub fn search_per_value(
@@ -55,7 +55,7 @@ fn apply_limit(hits: &mut Vec<GroupHit>, by: &GroupHitsBy) -> Vec<AttributeValue
     let mut refused = Vec::new();
     hits.retain(|hit| {
         let value = hit.attributes.get(&by.attribute);
-        let keeps = values.may_keep(value);
+        let keeps = values.try_admit_partial(value);
         if !keeps {
             refused.extend(values.full_among(value));
         }

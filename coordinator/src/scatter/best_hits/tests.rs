@@ -42,7 +42,7 @@ fn answer(mut hits: Vec<GroupHit>, query: &EncodedQuery) -> GroupHits {
     hits.sort_by(by_rank);
     if let Some(by) = query.group_by() {
         let mut values = HitsPerValue::new(by.max_hits as usize);
-        hits.retain(|hit| !by.without.contains(&hit.id) && values.may_keep(hit.attributes.get(TAGS)));
+        hits.retain(|hit| !by.without.contains(&hit.id) && values.try_admit_partial(hit.attributes.get(TAGS)));
     }
     hits.truncate(query.group_k() as usize);
     GroupHits { hits }
@@ -54,7 +54,7 @@ fn expected(mut all: Vec<GroupHit>, query: &EncodedQuery) -> Vec<GroupHit> {
     all.retain(|hit| query.min_score.is_none_or(|least| hit.score >= least) && !query.without.contains(&hit.id));
     all.sort_by(by_rank);
     let mut values = HitsPerValue::new(query.by.as_ref().map_or(usize::MAX, |by| by.max_hits as usize));
-    all.into_iter().filter(|hit| values.keeps(hit.attributes.get(TAGS))).take(query.k).collect()
+    all.into_iter().filter(|hit| values.try_admit(hit.attributes.get(TAGS))).take(query.k).collect()
 }
 
 proptest! {
