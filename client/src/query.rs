@@ -38,19 +38,9 @@ pub fn mixture(parts: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
     if let [WeightedTarget { weight: Some(1.0), target }] = &mut parts[..]
         && let Some(target) = target.take()
     {
-        return of(plain(target), k);
+        return of(target.into(), k);
     }
     of(Target::Mixture(Mixture { parts }), k)
-}
-
-/// Turns a part into a target of its own.
-pub fn plain(part: Part) -> Target {
-    match part {
-        Part::Picture(picture) => Target::Picture(picture),
-        Part::Embedding(embedding) => Target::Embedding(embedding),
-        Part::ImageId(id) => Target::ImageId(id),
-        Part::Text(text) => Target::Text(text),
-    }
 }
 
 /// Limits the hits of a query to `max_hits` for each value of an attribute.

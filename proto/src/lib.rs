@@ -7,6 +7,7 @@
 #![allow(missing_docs, clippy::all)]
 
 pub mod codec;
+mod conversions;
 
 /// The public API, package `omma.v1`.
 pub mod v1 {

@@ -1,6 +1,6 @@
 //! The routes of searches.
 
-use omma_client::{filter, query};
+use omma_client::filter;
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_FILTER_BYTES, MAX_QUERIES};
 use omma_proto::v1 as pb;
@@ -115,7 +115,7 @@ impl JsonQuery {
         let Self { picture, embedding, like, text, .. } = self;
         let whole = QueryTermJson { picture, embedding, like, text, weight: None }.message(path)?;
         let target = match (whole.target, self.parts.is_empty()) {
-            (target, true) => target.map(query::plain),
+            (target, true) => target.map(Target::from),
             (None, false) => {
                 let part = |(i, part): (usize, QueryTermJson)| part.message(&format!("{path}parts[{i}]."));
                 let parts = self.parts.into_iter().enumerate().map(part).collect::<Result<_, _>>()?;
