@@ -3,8 +3,7 @@
 //! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input) → `inference` (ONNX Runtime), run by the threads
 //! of `pipeline`. `text` embeds texts. `model` reads a model's files, and `transformer` builds graphs from those of publishers.
 //!
-//! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their
-//! vector space.
+//! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their vector space.
 
 #![deny(unsafe_code)]
 
