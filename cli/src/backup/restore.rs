@@ -165,11 +165,11 @@ fn may_fill(name: &str, there: &Collection, manifest: &Manifest, resume: bool) -
     if !differences.is_empty() {
         return Err(format!("the collection {name:?} exists with other settings: {}", differences.join(", ")));
     }
-    let images = count(there.image_count, "image", "images");
-    if there.image_count > manifest.images {
+    let images = count(there.image_count(), "image", "images");
+    if there.image_count() > manifest.images {
         return Err(format!("the collection {name:?} exists and has {images}, which is more than the backup has"));
     }
-    if there.image_count > 0 && !resume {
+    if there.image_count() > 0 && !resume {
         return Err(format!(
             "the collection {name:?} exists and has {images}. If an interrupted restore of this backup created it, \
              continue with --resume, which undoes all changes since"
@@ -189,7 +189,7 @@ mod tests {
         let (collection, settings, digest) = (empty.name.clone(), Settings::of(&empty), String::new());
         let manifest = Manifest { format: 1, collection, settings, images: 1_000, digest, groups: Vec::new() };
         let may =
-            |image_count, resume| may_fill("photos", &Collection { image_count, ..empty.clone() }, &manifest, resume);
+            |image_count, resume| may_fill("photos", &Collection { image_count: Some(image_count), ..empty.clone() }, &manifest, resume);
         assert!(may(0, false).is_ok() && may(0, true).is_ok() && may(900, true).is_ok() && may(1_000, true).is_ok());
         for there in [1, 900, 1_000] {
             assert!(may(there, false).unwrap_err().contains("--resume"), "{there}");

@@ -141,7 +141,7 @@ async fn expired(omma: &Omma, collection: &Collection) -> Result<u64, CliError> 
         return Ok(0);
     }
     let found = omma.count_images(&collection.name, None, vec![], 0).await?.image_count;
-    Ok(collection.image_count.saturating_sub(found))
+    Ok(collection.image_count().saturating_sub(found))
 }
 
 /// Explains when images of the collection expire, if they do.
@@ -163,7 +163,7 @@ fn table(collections: &[Collection], counted: bool) -> String {
     for c in collections {
         let space = c.vector_space.clone().unwrap_or_default();
         let created = c.create_time.map(|t| t.to_string()).unwrap_or_default();
-        table.row([c.name.clone(), space.id, space.dimension.to_string(), created, thousands(c.image_count)]);
+        table.row([c.name.clone(), space.id, space.dimension.to_string(), created, thousands(c.image_count())]);
     }
     table.render()
 }

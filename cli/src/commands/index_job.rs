@@ -127,7 +127,7 @@ impl<'a> Job<'a> {
     /// Before the first run over a folder: fails if its ids seem to be another folder's and the user does not agree to
     /// replace those images.
     async fn check(&mut self, listing: &Listing) -> Result<(), CliError> {
-        if self.collection.image_count == 0 || !self.record.indexed.is_empty() {
+        if self.collection.image_count() == 0 || !self.record.indexed.is_empty() {
             return Ok(());
         }
         if self.args.prune.is_some_and(|prune| prune != Prune::All) {
@@ -302,7 +302,7 @@ impl<'a> Job<'a> {
         }
         let (omma, name, record) = (&self.omma, &self.collection.name, &mut self.record);
         tally.missing_images = missing_images::find(omma, name, folder_content, record).await?;
-        let is_empty = self.collection.image_count + tally.created == 0;
+        let is_empty = self.collection.image_count() + tally.created == 0;
         if let Some(prune) = self.args.prune.filter(|_| !is_empty) {
             let (prefix, missing) = (&self.selection.prefix, &mut tally.missing_images);
             let deleted = missing_images::delete(omma, name, prefix, folder_content, record, missing, prune).await?;

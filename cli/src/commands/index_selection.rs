@@ -28,7 +28,7 @@ pub(super) async fn select(
     }
     let (made, part, start, is_free) = (collection.clone(), source.clone(), prefix.clone(), args.prefix.is_none());
     let look = move || match base_folder(&made, &part, &start) {
-        None if made.image_count > 0 => {
+        None if made.image_count() > 0 => {
             let former = former_prefix(&made, &part, &start);
             let base = former.as_ref().filter(|_| is_free).and_then(|former| base_folder(&made, &part, former));
             (base, former)

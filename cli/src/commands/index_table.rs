@@ -33,7 +33,7 @@ pub(super) async fn check_types(
 ) -> Result<Table, CliError> {
     let (file, name) = (path.display().to_string(), &collection.name);
     // Without an answer the table is read as it is. Sending the pictures will show what is wrong.
-    let others = match collection.image_count {
+    let others = match collection.image_count() {
         0 => BTreeMap::new(),
         _ => other_types(omma, name, &table, files, is_replacing).await.unwrap_or_default(),
     };

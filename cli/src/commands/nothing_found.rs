@@ -21,7 +21,7 @@ pub(super) async fn reason(omma: &Omma, collection: &str, query: &Query, options
 }
 
 async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> Result<String, ClientError> {
-    if omma.get_collection(collection).await?.image_count == 0 {
+    if omma.get_collection(collection).await?.image_count() == 0 {
         return Ok(format!("The collection {collection} is empty: `omma index` adds pictures."));
     }
     let search = async |k: u32, filter: Option<Filter>| {
@@ -89,7 +89,7 @@ pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> 
         },
         Some(Condition::Exists(c)) => vec![(&c.attribute, None)],
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(compared).collect(),
-        Some(Condition::Negation(_)) | None => vec![],
+        Some(Condition::Negation(_) | Condition::Text(_)) | None => vec![],
     }
 }
 

@@ -82,7 +82,7 @@ impl Store {
             hasher.update(format!("{id}\n{:?}{:?}", image.digest, image.attributes).as_bytes());
         }
         let digest = hasher.finalize().as_bytes().to_vec();
-        Ok(Collection { image_count: images.len() as u64, digest, ..collection.clone() })
+        Ok(Collection { image_count: Some(images.len() as u64), digest, ..collection.clone() })
     }
 
     /// Names the attribute with the time at which images expire. They stay until the test deletes them.

@@ -125,7 +125,7 @@ pub(crate) fn with_content(
         digest = digest.zip(of_group.filter(|_| leads)).map(|(sum, digest)| sum.wrapping_add(digest));
     }
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
-    Ok(Collection { image_count, thumbnail_bytes, digest, ..collection })
+    Ok(Collection { image_count: Some(image_count), thumbnail_bytes: Some(thumbnail_bytes), digest, ..collection })
 }
 
 #[cfg(test)]
@@ -205,7 +205,7 @@ mod tests {
         let of = |answers, uid| with_content(Collection { uid, ..Default::default() }, &map(), answers, |_| None);
         let content = |answers, uid| {
             let Collection { image_count, thumbnail_bytes, digest, .. } = of(answers, uid).unwrap();
-            (image_count, thumbnail_bytes, digest)
+            (image_count.unwrap(), thumbnail_bytes.unwrap(), digest)
         };
         assert_eq!(content(&answers, 9), (12, 1200, vec![12; 16]));
         assert_eq!(content(&answers, 8), (0, 0, vec![0; 16]));

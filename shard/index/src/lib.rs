@@ -11,6 +11,7 @@ pub mod attributes;
 
 mod activity;
 mod allow_list;
+mod beam_search;
 mod builder;
 mod checkpoint;
 #[allow(unsafe_code)]
@@ -21,7 +22,6 @@ pub mod fuzzing;
 mod generation;
 mod graph;
 // `int8`, `memory` and `rows` use vector instructions, and memory that is read while other parts of it are written.
-mod beam_search;
 #[allow(unsafe_code)]
 mod int8;
 mod live;
@@ -32,11 +32,7 @@ mod quantize;
 mod rows;
 
 #[cfg(test)]
-mod measure;
-#[cfg(test)]
-mod recall_tests;
-#[cfg(test)]
-mod stress_tests;
+mod tests;
 
 use omma_common::topk::Ranked;
 
@@ -46,9 +42,9 @@ pub use live::{Export, IndexStats, LiveIndex, SearchOptions};
 
 use rows::Layout;
 
-/// Precision of embeddings in the index. The caller keeps the exact embeddings and ranks hits by them.
+/// How embeddings are quantized in the index. The caller keeps the exact embeddings and ranks hits by them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-pub enum Precision {
+pub enum Quantization {
     /// 2 bytes per dimension, as scaled 16-bit integers. Searches walk the graph by the first byte, and rank by both.
     #[default]
     I16,
@@ -56,15 +52,15 @@ pub enum Precision {
     I8,
 }
 
-impl Precision {
+impl Quantization {
     /// Number of candidates to return beyond `k`. Their scores are rounded, so that some of the exact `k` best may rank below `k`.
-    /// `kept`: what the search keeps anyway.
-    fn extra_candidates(self, k: usize, kept: usize) -> usize {
+    /// `ef`: what the search keeps anyway.
+    fn extra_candidates(self, k: usize, ef: usize) -> usize {
         match self {
             Self::I16 => (k / 4).clamp(8, 64),
             // Eight bits cannot order candidates with similar scores. More of them cost little: the caller reads only the exact
             // embeddings of those that can be among the best.
-            Self::I8 => kept.saturating_sub(k).max(k).clamp(16, 128),
+            Self::I8 => ef.saturating_sub(k).max(k).clamp(16, 128),
         }
     }
 }
@@ -75,7 +71,7 @@ pub struct IndexConfig {
     /// Numbers per embedding, at least 1.
     pub dimension: usize,
     /// Bytes for each number.
-    pub precision: Precision,
+    pub quantization: Quantization,
     /// HNSW's M: links per node and level (twice that on the ground level).
     pub connectivity: usize,
     /// HNSW's efConstruction: how many candidates an insert looks at.
@@ -100,7 +96,7 @@ impl IndexConfig {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             dimension,
-            precision: Precision::default(),
+            quantization: Quantization::default(),
             connectivity: 16,
             expansion_add: 128,
             expansion_search: DEFAULT_EXPANSION_SEARCH,
@@ -110,24 +106,24 @@ impl IndexConfig {
     }
 
     fn layout(&self) -> Layout {
-        let (dimension, low) = (self.dimension, self.precision != Precision::I8);
+        let (dimension, low) = (self.dimension, self.quantization != Quantization::I8);
         // HNSW links twice as many on the ground level.
         Layout { dimension, low, links: 2 * self.connectivity }
     }
 
     /// Number of candidates that a graph search keeps (HNSW's ef): the configured one times `accuracy`. If this index holds only the
-    /// random share `part` (0 to 1) of the vectors that are searched, that share is enough, plus three standard deviations.
-    fn effective_ef(&self, part: f64, accuracy: f32) -> usize {
-        const DEVIATIONS: f64 = 3.0;
-        let all = (self.expansion_search as f64 * f64::from(accuracy)).clamp(1.0, MOST_KEPT);
-        let here = all * part.clamp(0.0, 1.0);
-        let kept = here + DEVIATIONS * (here * (1.0 - part.clamp(0.0, 1.0))).sqrt();
-        kept.max(graph::QUICK as f64).min(all).ceil() as usize
+    /// random share `corpus_share` (0 to 1) of the vectors that are searched, that share is enough, plus three standard deviations.
+    fn effective_ef(&self, corpus_share: f64, accuracy: f32) -> usize {
+        const SIGMAS: f64 = 3.0;
+        let all = (self.expansion_search as f64 * f64::from(accuracy)).clamp(1.0, MAX_EF);
+        let here = all * corpus_share.clamp(0.0, 1.0);
+        let ef = here + SIGMAS * (here * (1.0 - corpus_share.clamp(0.0, 1.0))).sqrt();
+        ef.max(graph::QUICK_EF as f64).min(all).ceil() as usize
     }
 }
 
 /// Upper limit of the candidates that a search keeps.
-const MOST_KEPT: f64 = 100_000.0;
+const MAX_EF: f64 = 100_000.0;
 
 /// Errors of the index.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

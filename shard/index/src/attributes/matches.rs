@@ -13,6 +13,8 @@ use super::bounds::{Bounds, Scalar};
 pub fn matches(filter: &Filter, attributes: &BTreeMap<String, AttributeValue>) -> bool {
     match &filter.condition {
         None => true,
+        // The coordinator parses texts.
+        Some(Condition::Text(_)) => false,
         Some(Condition::Equals(c)) => {
             attributes.get(&c.attribute).zip(c.value.as_ref()).is_some_and(|(stored, wanted)| equal(stored, wanted))
         }

@@ -22,8 +22,6 @@ mod selection;
 mod stored;
 
 #[cfg(test)]
-mod measure;
-#[cfg(test)]
 mod random;
 #[cfg(test)]
 mod tests;
@@ -155,6 +153,7 @@ impl AttributeIndex {
         let count = self.keys.len();
         match &filter.condition {
             None => self.living.clone(),
+            Some(Condition::Text(_)) => Default::default(),
             Some(Condition::Equals(c)) => {
                 let equal = |f: &Field| c.value.as_ref().map(|value| f.equal_to(value, count));
                 field(&c.attribute).and_then(equal).unwrap_or_default()

@@ -1,0 +1,261 @@
+use image::{ImageFormat, Rgb};
+use proptest::prelude::*;
+
+use super::*;
+
+/// The pixels of `picture` at its full size.
+pub(crate) fn decode(picture: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeError> {
+    Decode { max_pixels, needed: u32::MAX, reserve: &mut |_| Ok(()) }.run(picture).map(|picture| picture.pixels)
+}
+
+const MAX_PIXELS: u64 = 10_000;
+
+fn sample(width: u32, height: u32) -> RgbImage {
+    RgbImage::from_fn(width, height, |x, y| Rgb([(x * 5) as u8, (y * 7) as u8, 90]))
+}
+
+fn encoded(image: impl Into<DynamicImage>, format: ImageFormat) -> Vec<u8> {
+    let mut out = Cursor::new(Vec::new());
+    image.into().write_to(&mut out, format).unwrap();
+    out.into_inner()
+}
+
+#[test]
+fn lossless_formats_are_decoded_exactly() {
+    let image = sample(40, 30);
+    for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff, ImageFormat::WebP] {
+        assert_eq!(decode(&encoded(image.clone(), format), MAX_PIXELS).unwrap(), image, "{format:?}");
+    }
+}
+
+#[test]
+fn eight_bits_of_sixteen() {
+    let deep = image::ImageBuffer::from_pixel(2, 2, image::Luma([0x8080u16]));
+    let deep = encoded(DynamicImage::ImageLuma16(deep), ImageFormat::Png);
+    assert_eq!(decode(&deep, MAX_PIXELS).unwrap().get_pixel(1, 1), &Rgb([0x80; 3]));
+}
+
+#[test]
+fn limits_are_checked_before_pixels_are_decoded() {
+    let error = decode(&encoded(sample(101, 100), ImageFormat::Png), MAX_PIXELS).unwrap_err();
+    assert!(matches!(error, DecodeError::TooLarge { limit: Some(("max-picture-pixels", 10_000)), .. }), "{error:?}");
+}
+
+#[test]
+fn the_largest_allowed_picture_is_decoded() {
+    // Larger than [`WORKING_MEMORY`]: the limit must cover the pixels of an allowed picture in every format.
+    let image = RgbImage::from_pixel(4000, 4000, Rgb([1, 2, 3]));
+    for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff] {
+        let decoded = decode(&encoded(image.clone(), format), 4000 * 4000).unwrap();
+        assert_eq!(decoded.dimensions(), (4000, 4000), "{format:?}");
+    }
+}
+
+#[test]
+fn every_truncation_of_a_jpeg_is_an_error() {
+    let jpeg = encoded(sample(64, 48), ImageFormat::Jpeg);
+    let whole = decode(&jpeg, MAX_PIXELS).unwrap();
+    for end in 1..jpeg.len() {
+        let cut = decode(&jpeg[..end], MAX_PIXELS);
+        // Only the end marker, and bytes without visible effect, may be missing.
+        let harmless = end + 4 >= jpeg.len() && cut.as_ref().ok() == Some(&whole);
+        assert!(cut.is_err() || harmless, "{end} of {} bytes", jpeg.len());
+    }
+    assert!(decode(&jpeg[..jpeg.len() - 2], MAX_PIXELS).is_ok());
+}
+
+/// Some programs omit the end, others append data.
+#[test]
+fn missing_ends_and_trailers_have_no_effect() {
+    let image = sample(40, 30);
+    for (format, end) in [(ImageFormat::Png, 12), (ImageFormat::Gif, 1), (ImageFormat::Bmp, 0), (ImageFormat::WebP, 0)]
+    {
+        let whole = encoded(image.clone(), format);
+        let (pixels, start) = (decode(&whole, MAX_PIXELS).unwrap(), &whole[..whole.len() - end]);
+        assert_eq!(decode(start, MAX_PIXELS).unwrap(), pixels, "{format:?}");
+        assert_eq!(decode(&[&whole, &b"\xFF\xD8trailer"[..]].concat(), MAX_PIXELS).unwrap(), pixels, "{format:?}");
+    }
+}
+
+proptest! {
+    /// Damaged files cause at most an error, no panic, and decoded pictures are within the limits.
+    #[test]
+    fn damage_causes_at_most_an_error(
+        format in prop::sample::select(vec![
+            ImageFormat::Png, ImageFormat::Jpeg, ImageFormat::Gif, ImageFormat::WebP, ImageFormat::Bmp, ImageFormat::Tiff,
+        ]),
+        changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..20),
+    ) {
+        let mut bytes = encoded(sample(20, 20), format);
+        for (at, value) in changes {
+            let at = at.index(bytes.len());
+            bytes[at] = value;
+        }
+        if let Ok(image) = decode(&bytes, MAX_PIXELS) {
+            prop_assert!(u64::from(image.width()) * u64::from(image.height()) <= MAX_PIXELS);
+        }
+    }
+}
+
+/// The memory that `picture` reserves; it is not decoded.
+fn reserved_bytes(picture: &[u8]) -> Result<u64, String> {
+    let mut reserved_bytes = Vec::new();
+    let reserve = &mut |bytes: u64| {
+        reserved_bytes.push(bytes);
+        Err(DecodeError::Cancelled)
+    };
+    let refused = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, reserve }.run(picture).err().unwrap();
+    match reserved_bytes[..] {
+        [bytes] if refused == DecodeError::Cancelled => Ok(bytes),
+        _ => Err(refused.to_string()),
+    }
+}
+
+#[test]
+fn memory_is_reserved_before_pixels_are_decoded() {
+    assert_eq!(reserved_bytes(&encoded(sample(40, 30), ImageFormat::Png)), Ok(40 * 30 * 6));
+    // No memory is reserved for a picture that is refused anyway.
+    let refused = reserved_bytes(&encoded(sample(200, 100), ImageFormat::Png)).unwrap_err();
+    assert!(refused.contains("200 x 100 pixels"), "{refused}");
+}
+
+#[test]
+fn an_oversized_frame_is_not_decoded() {
+    let damaged = damaged("WebP", "a frame of 16383 x 16383 pixels is on a canvas of 1 x 1").to_string();
+    for (i, bomb) in webp::tests::bombs().iter().enumerate() {
+        assert_eq!(reserved_bytes(bomb).as_ref(), Err(&damaged), "{i}");
+    }
+}
+
+#[test]
+fn the_limits_apply_to_the_frame_of_a_gif() {
+    let gif = |frame| gif::tests::gif((1, 1), frame, &[]);
+    assert!(reserved_bytes(&gif((101, 100))).unwrap_err().contains("101 x 100 pixels"));
+    assert_eq!(reserved_bytes(&gif((100, 100))), Ok(7 + 50_000));
+    // The decoder gets no more memory than reserved; the frame has fewer pixels than it declares.
+    assert!(matches!(decode(&gif((100, 100)), MAX_PIXELS), Err(DecodeError::Invalid(_))));
+    let small = encoded(sample(40, 30), ImageFormat::Gif);
+    assert_eq!(decode(&small, MAX_PIXELS).unwrap().dimensions(), (40, 30));
+}
+
+/// Only one of the three components is in the first scan.
+#[test]
+fn a_jpeg_of_separate_scans_reserves_memory_for_its_coefficients() {
+    let plain = encoded(sample(64, 32), ImageFormat::Jpeg);
+    assert_eq!(reserved_bytes(&plain), Ok(64 * 32 * 6));
+    let at = plain.windows(2).position(|marker| marker == [0xFF, 0xDA]).unwrap();
+    let scan = [0xFF, 0xDA, 0, 8, 1, plain[at + 5], 0, 0, 63, 0];
+    let separate = [&plain[..at], &scan, &plain[at + 14..]].concat();
+    assert_eq!(reserved_bytes(&separate), Ok(64 * 32 * (6 + 8)));
+    // The decoder treats a restart before the frame as a segment; an end marker or a frame in it has no effect.
+    let frame = plain.windows(2).position(|marker| marker == [0xFF, 0xC0]).unwrap();
+    let mut progressive = plain.clone();
+    progressive[frame + 1] = 0xC2;
+    progressive.splice(2..2, [0xFF, 0xD0, 0, 4, 0xFF, 0xD9]);
+    assert_eq!(reserved_bytes(&progressive), Ok(64 * 32 * (6 + 8)));
+}
+
+/// A picture whose right half is transparent and whose left half is black.
+fn half_transparent() -> image::RgbaImage {
+    image::RgbaImage::from_fn(8, 4, |x, _| image::Rgba(if x < 4 { [0, 0, 0, 255] } else { [0, 0, 0, 0] }))
+}
+
+#[test]
+fn transparent_pixels_are_white_in_all_formats() {
+    let image = DynamicImage::from(half_transparent());
+    let deep = [DynamicImage::from(image.to_luma_alpha16()), DynamicImage::from(image.to_rgba16())];
+    let kinds = [image.clone(), DynamicImage::from(image.to_luma_alpha8())].into_iter().chain(deep);
+    let mut files: Vec<_> = kinds.map(|image| encoded(image, ImageFormat::Png)).collect();
+    files.extend([ImageFormat::Gif, ImageFormat::WebP, ImageFormat::Tiff].map(|f| encoded(half_transparent(), f)));
+    files.extend([png(3, &[0, 0, 0, 255, 0, 0], &[255, 0]), png(0, &[], &[0, 1]), png(2, &[], &[0, 1, 0, 1, 0, 1])]);
+    for (i, file) in files.iter().enumerate() {
+        let laid = decode(file, MAX_PIXELS).unwrap();
+        assert_eq!((laid.get_pixel(0, 0)[1], laid.get_pixel(7, 0)), (0, &Rgb([255; 3])), "{i}");
+    }
+    // Alpha values of zero are ignored in a BMP.
+    let unused = image::RgbaImage::from_pixel(2, 2, image::Rgba([10, 20, 30, 0]));
+    assert_eq!(decode(&encoded(unused, ImageFormat::Bmp), MAX_PIXELS).unwrap().get_pixel(0, 0), &Rgb([10, 20, 30]));
+}
+
+/// A PNG of 8 x 1 pixels without an alpha channel, of colour type `kind`: samples 0 on the left and 1 on the right,
+/// with these `palette` and `transparency` chunks.
+fn png(kind: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
+    let mut bytes = b"\x89PNG\r\n\x1a\n".to_vec();
+    let mut chunk = |name: &[u8; 4], data: &[u8]| {
+        if !data.is_empty() || name == b"IEND" {
+            bytes.extend((data.len() as u32).to_be_bytes());
+            let body = [name, data].concat();
+            bytes.extend_from_slice(&body);
+            bytes.extend(crc32fast::hash(&body).to_be_bytes());
+        }
+    };
+    chunk(b"IHDR", &[0, 0, 0, 8, 0, 0, 0, 1, 8, kind, 0, 0, 0]);
+    chunk(b"PLTE", palette);
+    chunk(b"tRNS", transparency);
+    let samples = if kind == 2 { 3 } else { 1 };
+    let row = [vec![0; 1 + 4 * samples], vec![1; 4 * samples]].concat();
+    // Uncompressed: zlib's header, one block with its length twice, the checksum.
+    let sum =
+        row.iter().fold((1u32, 0), |(a, b), &byte| ((a + u32::from(byte)) % 65521, (a + u32::from(byte) + b) % 65521));
+    let length = row.len() as u16;
+    let data = [
+        &[0x78, 1, 1][..],
+        &length.to_le_bytes(),
+        &(!length).to_le_bytes(),
+        &row,
+        &(sum.1 << 16 | sum.0).to_be_bytes(),
+    ];
+    chunk(b"IDAT", &data.concat());
+    chunk(b"IEND", &[]);
+    bytes
+}
+
+#[test]
+fn the_first_frame_with_content_represents_an_animation() {
+    let frame = |shows: bool| {
+        let rgba = RgbImage::from_fn(20, 20, |x, _| Rgb(if shows && x < 10 { [250, 240, 0] } else { [0; 3] }));
+        image::Frame::new(DynamicImage::from(rgba).into_rgba8())
+    };
+    let mut gif = Vec::new();
+    let mut encoder = image::codecs::gif::GifEncoder::new(&mut gif);
+    encoder.encode_frames([frame(false), frame(false), frame(true)]).unwrap();
+    drop(encoder);
+    assert!(decode(&gif, MAX_PIXELS).unwrap().get_pixel(3, 3)[0] > 200);
+    // Truncated further frames do not matter.
+    assert!(decode(&gif[..gif.len() - 20], MAX_PIXELS).is_ok());
+}
+
+/// `jpeg` with an orientation that turns it by a quarter.
+fn rotated(jpeg: &[u8]) -> Vec<u8> {
+    let directory = [1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0];
+    let exif = [&b"Exif\0\0II*\0\x08\0\0\0"[..], &directory].concat();
+    [&jpeg[..2], &[0xFF, 0xE1, 0, exif.len() as u8 + 2], &exif, &jpeg[2..]].concat()
+}
+
+#[test]
+fn a_large_jpeg_is_decoded_at_a_reduced_size() {
+    let read = |jpeg: &[u8], needed| {
+        let decode = Decode { max_pixels: 1_000_000, needed, reserve: &mut |_| Ok(()) };
+        decode.run(jpeg).map(|picture| picture.pixels).ok()
+    };
+    let soft = RgbImage::from_fn(1100, 900, |x, y| Rgb([(x / 5) as u8, (y / 4) as u8, 90]));
+    let jpeg = encoded(soft.clone(), ImageFormat::Jpeg);
+    let gray = encoded(DynamicImage::from(soft).into_luma8(), ImageFormat::Jpeg);
+    for jpeg in [&jpeg, &gray] {
+        let whole = read(jpeg, u32::MAX).unwrap();
+        for (needed, size) in [(194, (1100, 900)), (193, (275, 225)), (97, (275, 225)), (96, (138, 113))] {
+            let part = read(jpeg, needed).unwrap();
+            assert_eq!(part.dimensions(), size, "{needed}");
+            let same = [(1, 8), (5, 4), (8, 2)].iter().all(|(x, y)| {
+                let at = |picture: &RgbImage| *picture.get_pixel(picture.width() * x / 9, picture.height() * y / 9);
+                at(&part).0.iter().zip(at(&whole).0).all(|(a, b)| a.abs_diff(b) < 4)
+            });
+            assert!(same, "{needed}");
+        }
+    }
+    assert_eq!(read(&rotated(&jpeg), 190).map(|part| part.dimensions()), Some((225, 275)));
+    // Damaged JPEGs are not decoded at a reduced size: they give the same gray parts or an error.
+    let damaged = [&jpeg[..jpeg.len() / 2], &[0xFF, 0xD9]].concat();
+    assert!(read(&damaged, 190) == read(&damaged, u32::MAX));
+    assert!(read(&jpeg[..jpeg.len() / 2], 190).is_none());
+}
