@@ -61,7 +61,7 @@ WRONG_PICTURES: dict[str, tuple[Any, str]] = {
     "list": ([PILLOW, PILLOW], "pass pictures one by one, or use search_many or ingest"),
     "texts": (np.array([["a"]]), "an array of numbers, not of <U1"),
     "range": (GREY * 1.0, "floats from 0 to 1; this array of float64 has values from 128 to 128"),
-    "too large": (bytes(32 << 20), "the picture has 34 MB.*install Pillow"),
+    "too large": (bytes(32 << 20), "the picture has 34 MB.*Pillow installed"),
 }
 
 
