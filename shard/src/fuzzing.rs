@@ -11,5 +11,4 @@ pub use omma_index::attributes::fuzzing::attributes;
 pub use omma_index::fuzzing::graph;
 
 #[cfg(test)]
-#[path = "fuzzing_tests.rs"]
 mod tests;

@@ -362,13 +362,4 @@ impl TableView {
 }
 
 #[cfg(test)]
-#[path = "store/tests.rs"]
 mod tests;
-
-#[cfg(test)]
-#[path = "store/damage_tests.rs"]
-mod damage_tests;
-
-#[cfg(test)]
-#[path = "store/kill_tests.rs"]
-mod kill_tests;

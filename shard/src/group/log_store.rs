@@ -304,5 +304,4 @@ impl RaftLogStorage<Config> for LogStore {
 }
 
 #[cfg(test)]
-#[path = "log_tests.rs"]
 mod tests;

@@ -37,11 +37,6 @@ mod types;
 mod vote_blackout;
 mod wire;
 
-#[cfg(test)]
-mod cluster_tests;
-#[cfg(test)]
-mod test_state;
-
 pub use barrier::Barrier;
 pub use damage::Damage;
 pub use error::GroupError;
@@ -52,3 +47,6 @@ pub use proposals::Proposed;
 pub use replica::{CAUGHT_UP_LAG, Replica};
 pub use status::{GroupState, Role};
 pub use timings::RaftTimings;
+
+#[cfg(test)]
+mod tests;

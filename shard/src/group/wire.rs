@@ -296,5 +296,4 @@ pub(super) fn read_transfer_response(
 }
 
 #[cfg(test)]
-#[path = "wire_tests.rs"]
 mod tests;

@@ -52,12 +52,4 @@ pub use records::ImageFields;
 pub use state::{ImageState, StateStats};
 
 #[cfg(test)]
-mod filter_tests;
-#[cfg(test)]
-mod list_tests;
-#[cfg(test)]
-mod simulation;
-#[cfg(test)]
-mod slots_simulation;
-#[cfg(test)]
 mod tests;

@@ -3,8 +3,12 @@
 
 mod comparing;
 mod eight_bits;
+mod filters;
 mod graphs;
+mod lists;
 mod retries;
+mod simulation;
+mod slots_simulation;
 mod snapshots;
 
 use std::collections::BTreeMap;

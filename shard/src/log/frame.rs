@@ -196,5 +196,4 @@ impl<'a> Iterator for Frames<'a> {
 }
 
 #[cfg(test)]
-#[path = "frame_tests.rs"]
 mod tests;

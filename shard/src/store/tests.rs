@@ -1,7 +1,10 @@
+mod damage;
+mod kills;
+
 use std::ops::Bound;
 
-use super::damage_tests::files;
 use super::*;
+use damage::files;
 use proptest::prelude::*;
 
 fn open(dir: &tempfile::TempDir) -> Store {

@@ -20,7 +20,7 @@ mod spread;
 mod upgrade;
 
 #[cfg(test)]
-mod simulation;
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 

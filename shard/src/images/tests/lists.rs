@@ -12,10 +12,10 @@ use omma_proto::v1::{AttributeValue, Filter, ImageOrder};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::filter_tests::History;
-use super::tests::{DIMENSION, UID, apply, open, seed, unit};
-use super::{ImageQuery, ImageState, ListOptions};
+use super::filters::History;
+use super::{DIMENSION, UID, apply, open, seed, unit};
 use crate::group::state_machine::StateMachine;
+use crate::images::{ImageQuery, ImageState, ListOptions};
 use crate::random_attributes::filter;
 use omma_index::attributes::matches;
 use omma_index::dot;

@@ -5,7 +5,7 @@ use omma_proto::internal::v1::ImageOutcome;
 
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::command::decode_outcome;
-use crate::images::simulation::Replica;
+use crate::images::tests::simulation::Replica;
 
 /// One group: its log, its replicas, and which of them leads.
 pub(super) struct Group {

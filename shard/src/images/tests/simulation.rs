@@ -13,10 +13,10 @@ use omma_proto::internal::v1::{DeleteRecords, PutRecord, PutRecords};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::command::encode;
-use super::tests::WITH_EMBEDDING;
-use super::{ImageState, ImagesConfig};
+use super::WITH_EMBEDDING;
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
+use crate::images::command::encode;
+use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 use omma_index::Precision;
 

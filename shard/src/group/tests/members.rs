@@ -12,9 +12,9 @@ use omma_common::ids::NodeId;
 use omma_proto::internal::v1 as proto;
 use proto::change_members_request::Change;
 
+use super::memory_state::MemoryState;
 use super::{Cluster, GROUP, set_voters, soon};
 use crate::group::state_machine::StateMachine;
-use crate::group::test_state::MemoryState;
 use crate::group::{Barrier, RaftTimings};
 
 #[tokio::test(flavor = "multi_thread")]

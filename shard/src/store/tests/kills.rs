@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::*;
+use crate::store::*;
 
 const FOLDER: &str = "OMMA_KILLED_FOLDER";
 const SEED: &str = "OMMA_SEED";
@@ -114,7 +114,7 @@ fn read_reports(out: impl Read + Send + 'static) -> Receiver<String> {
 /// Starts the victim and kills it at `moment`; returns how many steps it has done. The error says why it ended by itself.
 fn kill_once(folder: &Path, seed: u64, steps: u64, moment: Moment) -> Result<u64, String> {
     let mut victim = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "store::kill_tests::victim", "--ignored", "--nocapture"])
+        .args(["--exact", "store::tests::kills::victim", "--ignored", "--nocapture"])
         .env(FOLDER, folder)
         .env(SEED, seed.to_string())
         .env(STEP, steps.to_string())

@@ -13,9 +13,9 @@ use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::ImageState;
-use super::tests::{DIMENSION, UID, apply, open, seed, unit, until};
+use super::{DIMENSION, UID, apply, open, seed, unit, until};
 use crate::group::state_machine::StateMachine;
+use crate::images::ImageState;
 use crate::random_attributes::{attributes, filter};
 use omma_index::attributes::matches;
 use omma_index::dot;
@@ -177,7 +177,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
         assert_eq!(found(5), sorted(of(5).collect()), "{what}");
     };
     expect("from the checkpoint");
-    super::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
+    crate::images::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     expect("from a damaged one");
 }
 

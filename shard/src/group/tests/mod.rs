@@ -3,6 +3,7 @@
 mod hosts;
 mod leaders;
 mod members;
+pub(super) mod memory_state;
 mod proposals;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +23,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::state_machine::StateMachine;
-use super::test_state::{Disk, MemoryState};
 use super::*;
 use crate::disk_space::DiskSpace;
+use memory_state::{Disk, MemoryState};
 
 const GROUP: GroupId = 1;
 

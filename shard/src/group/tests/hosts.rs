@@ -11,10 +11,10 @@ use omma_proto::internal::v1 as proto;
 use omma_proto::internal::v1::raft_service_server::RaftService;
 use tokio::task::JoinSet;
 
+use super::memory_state::MemoryState;
 use super::{Cluster, GROUP, soon};
 use crate::group::RaftApi;
 use crate::group::state_machine::StateMachine;
-use crate::group::test_state::MemoryState;
 use crate::group::{Barrier, RaftTimings, Replica};
 
 #[tokio::test(flavor = "multi_thread")]

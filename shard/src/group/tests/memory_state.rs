@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
+use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 
 /// Commands by log index, and Raft's bytes.
 #[derive(Clone, Default)]
@@ -17,27 +17,27 @@ struct Contents {
 
 /// What `flush` made durable. The test keeps it over restarts.
 #[derive(Default)]
-pub(super) struct Disk {
+pub(in crate::group) struct Disk {
     contents: Mutex<Contents>,
     /// How long it takes to install a snapshot, in milliseconds.
-    pub(super) install_ms: std::sync::atomic::AtomicU64,
+    pub(in crate::group) install_ms: std::sync::atomic::AtomicU64,
 }
 
 #[derive(Default)]
-pub(super) struct MemoryState {
+pub(in crate::group) struct MemoryState {
     contents: Arc<Mutex<Contents>>,
     disk: Option<Arc<Disk>>,
-    pub(super) installs: std::sync::atomic::AtomicUsize,
+    pub(in crate::group) installs: std::sync::atomic::AtomicUsize,
 }
 
 impl MemoryState {
     /// The state after a crash: what was flushed.
-    pub(super) fn on(disk: &Arc<Disk>) -> Arc<Self> {
+    pub(in crate::group) fn on(disk: &Arc<Disk>) -> Arc<Self> {
         let contents = Arc::new(Mutex::new(disk.contents.lock().clone()));
         Arc::new(Self { contents, disk: Some(disk.clone()), installs: Default::default() })
     }
 
-    pub(super) fn commands(&self) -> Vec<Bytes> {
+    pub(in crate::group) fn commands(&self) -> Vec<Bytes> {
         self.contents.lock().commands.values().cloned().collect()
     }
 }

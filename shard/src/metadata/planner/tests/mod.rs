@@ -8,7 +8,7 @@ mod drive;
 mod inject_fault;
 mod invariants;
 mod model;
-mod tests;
+mod simulation;
 mod world;
 
 /// Ticks of silence after which a node counts as lost.

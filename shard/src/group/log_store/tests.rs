@@ -7,7 +7,7 @@ use crate::disk_space::DiskSpace;
 use crate::group::damage::DamageRegistry;
 use crate::group::lease::Lease;
 use crate::group::state_machine_adapter::StateMachineAdapter;
-use crate::group::test_state::MemoryState;
+use crate::group::tests::memory_state::MemoryState;
 use crate::group::timings::RaftTimings;
 use crate::group::types::{Command, Leader};
 use bytes::Bytes;

@@ -19,12 +19,12 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::command::encode;
-use super::ranking::ImageQuery;
+use super::WITH_EMBEDDING;
 use super::simulation::{DIMENSION, Replica, UID, vector};
-use super::slots::{slot_ranges, slot_set};
-use super::tests::WITH_EMBEDDING;
 use crate::group::state_machine::StateMachine;
+use crate::images::command::encode;
+use crate::images::ranking::ImageQuery;
+use crate::images::slots::{slot_ranges, slot_set};
 use crate::node::slots::{MoveAction, MoveSide, next_action};
 use group::Group;
 
