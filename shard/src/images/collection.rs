@@ -7,9 +7,9 @@ use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
 use parking_lot::{Mutex, RwLock};
 
-use super::checkpoint::{Checkpoint, CheckpointExtent};
-use super::digest::{self, Digest};
-use super::record_cache::RecordCache;
+use super::apply::digest::{self, Digest};
+use super::persist::checkpoint::{Checkpoint, CheckpointExtent};
+use super::read::record_cache::RecordCache;
 use crate::disk_space::DiskSpace;
 use crate::group::state_machine::StateError;
 use omma_index::attributes::AttributeIndex;

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use omma_proto::internal::v1::{CheckpointManifest, StoredCollection, StoredOutcome, StoredRecord};
 use prost::Message;
 
-use super::digest;
-use super::records::{embeddings_from, records_from};
-use super::snapshot;
+use super::apply::digest;
+use super::persist::records::{embeddings_from, records_from};
+use super::transfer::snapshot;
 use crate::format::{open_embedding, open_message, open_u64, with_checksum};
 use crate::store::Store;
 

@@ -1,55 +1,34 @@
-//! The image state machine: the images that one replica of a shard group holds, and how commands change them.
+//! The image state machine: the images that one replica of a shard group holds.
 //!
-//! [`state_machine`] applies committed commands to the store, in one batch, and to the indexes. [`maintenance`]
-//! moves unindexed images into the HNSW graph and writes checkpoints. [`snapshot`] sends and installs whole states.
+//! [`apply`] changes them by committed commands, [`read`] finds them, [`persist`] keeps them on disk, and [`transfer`] moves
+//! them to other groups, replicas and backups. All four work on the [`ImageState`], which the files of this folder define.
 
-mod backup_snapshot;
-mod checkpoint;
+mod apply;
 mod collection;
 pub(crate) mod colours;
-pub mod command;
-mod compaction;
-mod count;
-mod create_time;
-mod digest;
-pub mod digest_history;
-mod etag;
-mod expiry;
-mod export;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
-mod get;
-mod graph_files;
-mod keys;
-mod list;
-mod maintenance;
-pub mod offline;
-mod outcomes;
-mod per_value;
-mod preload;
-mod ranking;
-pub mod recall;
-mod record_cache;
-mod records;
+mod persist;
+mod read;
 mod replica_data;
-mod retry;
 mod sequence_lock;
-mod slot_moves;
-pub mod slots;
-mod snapshot;
 mod state;
-mod state_machine;
+mod transfer;
 
+pub use apply::create_time::now_micros;
+pub use apply::{command, digest_history};
 pub use collection::ImagesConfig;
-pub use create_time::now_micros;
-pub use expiry::Expiry;
-pub use get::StoredPicture;
-pub use list::ListOptions;
-pub(crate) use preload::Preloads;
-pub use ranking::ImageQuery;
-pub use record_cache::RecordCache;
-pub use records::ImageFields;
+pub use persist::offline;
+pub(crate) use persist::preload::Preloads;
+pub use persist::records::ImageFields;
+pub use read::expiry::Expiry;
+pub use read::get::StoredPicture;
+pub use read::list::ListOptions;
+pub use read::ranking::ImageQuery;
+pub use read::recall;
+pub use read::record_cache::RecordCache;
 pub use state::{ImageState, StateStats};
+pub use transfer::slots;
 
 #[cfg(test)]
 mod tests;

@@ -11,14 +11,16 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{StoredCollection, StoredSlotMove};
 use parking_lot::{Mutex, RwLock};
 
-use super::backup_snapshot::BackupSnapshots;
+use super::apply::digest;
 use super::collection::ImagesConfig;
-use super::maintenance::Maintenance;
-use super::preload::Preloaded;
+use super::persist::keys;
+use super::persist::maintenance::Maintenance;
+use super::persist::preload::Preloaded;
 use super::replica_data::{
     ReplicaData, current_generation, remove_generation, remove_other_generations, state_table, switch_generation,
 };
-use super::{digest, keys, snapshot};
+use super::transfer::backup_snapshot::BackupSnapshots;
+use super::transfer::snapshot;
 use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::store::Store;
 

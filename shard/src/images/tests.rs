@@ -22,7 +22,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
-use super::command::{decode_outcome, encode};
+use super::apply::command::{decode_outcome, encode};
 use super::replica_data::ReplicaData;
 use super::{ImageFields, ImageQuery, ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
@@ -182,7 +182,8 @@ fn a_dropped_collection_leaves_nothing_behind() {
     assert_eq!(state.stats().images, 0);
     assert!(matches!(state.search(UID, &[1.0; DIMENSION], 3, false), Err(StateError::Dropped)));
     assert!(matches!(state.get(UID, "i1", WITH_EMBEDDING), Err(StateError::Dropped)));
-    let stored = || super::keys::contents(UID).iter().map(|p| state.data().table.prefix(p).count()).sum::<usize>();
+    let stored =
+        || super::persist::keys::contents(UID).iter().map(|p| state.data().table.prefix(p).count()).sum::<usize>();
     until("its records are removed", || state.data().collections.awaiting_cleanup().is_empty());
     assert_eq!(stored(), 0);
     drop(state);

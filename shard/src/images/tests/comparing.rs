@@ -10,9 +10,9 @@ use tempfile::TempDir;
 use super::{History, UID, apply, open, put, seed, unit};
 use crate::group::state_machine::{CommittedEntry, StateMachine};
 use crate::images::ImageState;
-use crate::images::command::encode;
-use crate::images::digest_history::compare;
-use crate::images::recall::{AnsweredQuery, Recall};
+use crate::images::apply::command::encode;
+use crate::images::apply::digest_history::compare;
+use crate::images::read::recall::{AnsweredQuery, Recall};
 
 /// Applies a log in chunks of random lengths, as replicas do.
 fn apply_in_chunks(state: &ImageState, log: &[(u64, Command)], rng: &mut StdRng) {

@@ -177,7 +177,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
         assert_eq!(found(5), sorted(of(5).collect()), "{what}");
     };
     expect("from the checkpoint");
-    crate::images::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
+    crate::images::persist::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     expect("from a damaged one");
 }
 

@@ -13,7 +13,8 @@ use super::super::replica_data::ReplicaData;
 use super::super::{ImagesConfig, Preloads};
 use super::{DIMENSION, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::StateMachine;
-use crate::images::{ImageState, checkpoint, keys, offline};
+use crate::images::ImageState;
+use crate::images::persist::{checkpoint, keys, offline};
 use crate::store::Store;
 use omma_index::Precision;
 

@@ -91,7 +91,7 @@ fn outcomes_of_an_earlier_version_are_found() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
     apply_all(&state, 1, &[("r", set_x(1)), ("s", set_x(2))]);
-    for added_since in [b"u", crate::images::keys::FORGOTTEN] {
+    for added_since in [b"u", crate::images::persist::keys::FORGOTTEN] {
         state.data().table.remove_prefix(added_since).unwrap();
     }
     drop(state);

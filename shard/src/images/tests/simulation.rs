@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::WITH_EMBEDDING;
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
-use crate::images::command::encode;
+use crate::images::apply::command::encode;
 use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 use omma_index::Precision;

@@ -22,9 +22,9 @@ use rand::{RngExt, SeedableRng};
 use super::WITH_EMBEDDING;
 use super::simulation::{DIMENSION, Replica, UID, vector};
 use crate::group::state_machine::StateMachine;
-use crate::images::command::encode;
-use crate::images::ranking::ImageQuery;
-use crate::images::slots::{slot_ranges, slot_set};
+use crate::images::apply::command::encode;
+use crate::images::read::ranking::ImageQuery;
+use crate::images::transfer::slots::{slot_ranges, slot_set};
 use crate::node::slots::{MoveAction, MoveSide, next_action};
 use group::Group;
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use omma_proto::internal::v1::ImageOutcome;
 
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
-use crate::images::command::decode_outcome;
+use crate::images::apply::command::decode_outcome;
 use crate::images::tests::simulation::Replica;
 
 /// One group: its log, its replicas, and which of them leads.

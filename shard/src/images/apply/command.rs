@@ -1,0 +1,166 @@
+//! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognised.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use omma_common::slot::slot_of;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutRecord};
+use omma_proto::v1::AttributeValue;
+use prost::Message;
+
+use crate::images::colours::COLOURS;
+pub use crate::images::persist::keys::RECORDS_PER_COMMAND;
+
+/// Bits of an image's fingerprint within a part. The bits above hold the image's slot.
+const PART_BITS: u32 = 52;
+
+/// A command whose request id, if it has one, is unique within its collection.
+pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
+    ImageCommand { request_id: request_id.to_owned(), request_scope: 0, collection_uid, command: Some(command) }
+}
+
+/// Encodes a command for the log.
+pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes {
+    new(request_id, collection_uid, command).encode_to_vec().into()
+}
+
+/// Decodes a command's outcome. This process's own state machine encoded it, so invalid bytes are a bug. They are reported
+/// as a refusal.
+pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
+    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| refused(ImageRefusal::Invalid))
+}
+
+/// Fingerprint of a request, 16 bytes. It detects a request id that is reused for another request. An embedding counts
+/// only if the caller sent it: two leaders may embed one picture with a different last bit.
+pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
+    let mut hasher = blake3::Hasher::new();
+    match command {
+        Command::Put(put) => {
+            add(&mut hasher, b"put");
+            put.records.iter().for_each(|record| add_record(&mut hasher, record));
+        }
+        Command::Delete(delete) => {
+            add(&mut hasher, b"delete");
+            delete.ids.iter().for_each(|id| add_deleted(&mut hasher, delete, id));
+        }
+        Command::Drop(_) => add(&mut hasher, b"drop"),
+        // These carry no request id.
+        Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
+    }
+    Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
+}
+
+fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
+    hasher.update(&(bytes.len() as u64).to_le_bytes()).update(bytes);
+}
+
+fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
+    add(hasher, id.as_bytes());
+    if let Some(etag) = delete.expected_etags.get(id) {
+        add(hasher, etag.as_bytes());
+    }
+}
+
+fn add_record(hasher: &mut blake3::Hasher, record: &PutRecord) {
+    add(hasher, record.id.as_bytes());
+    add_sent(hasher, &record.content_digest, &record.embedding, &record.attributes);
+    if let Some(etag) = &record.expected_etag {
+        add(hasher, etag.as_bytes());
+    }
+}
+
+/// Adds what a client has sent of an image: its picture or else its embedding, and its attributes.
+pub(super) fn add_sent(
+    hasher: &mut blake3::Hasher,
+    content_digest: &[u8],
+    embedding: &[u8],
+    attributes: &BTreeMap<String, AttributeValue>,
+) {
+    add(hasher, content_digest);
+    add(hasher, if content_digest.is_empty() { embedding } else { &[] });
+    // Two leaders may see slightly different colours, too.
+    let sent = attributes.iter().filter(|(name, _)| *name != COLOURS);
+    add(hasher, &sent.clone().count().to_le_bytes());
+    for (name, value) in sent {
+        add(hasher, name.as_bytes());
+        add(hasher, &value.encode_to_vec());
+    }
+}
+
+/// The slot in a part that [`parts`] computed.
+pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
+    (part >> PART_BITS) as u16
+}
+
+/// One number for each image of a request: its slot, then a fingerprint as in [`fingerprint`]. So a retry is recognised
+/// after its images have moved to different groups.
+pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
+    match command {
+        Command::Put(put) => {
+            let of = |record: &PutRecord| part(b"put", &record.id, |hasher| add_record(hasher, record));
+            put.records.iter().map(of).collect()
+        }
+        Command::Delete(delete) => {
+            let of = |id: &String| part(b"delete", id, |hasher| add_deleted(hasher, delete, id));
+            delete.ids.iter().map(of).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn part(kind: &[u8], id: &str, add_all: impl Fn(&mut blake3::Hasher)) -> u64 {
+    let mut hasher = blake3::Hasher::new();
+    add(&mut hasher, kind);
+    add_all(&mut hasher);
+    let hash = hasher.finalize();
+    let hash = hash.as_bytes().first_chunk::<8>().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+    (u64::from(slot_of(id)) << PART_BITS) | (hash >> (u64::BITS - PART_BITS))
+}
+
+/// The outcome of a command that was refused and had no effect.
+pub(in crate::images) fn refused(why: ImageRefusal) -> ImageOutcome {
+    ImageOutcome { refusal: why as i32, ..ImageOutcome::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::images::colours::{self, add_colours};
+    use omma_proto::internal::v1::PutRecords;
+
+    fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
+        let mut record = PutRecord {
+            id: "a".into(),
+            embedding: vec![1, 2, 3, 4].into(),
+            content_digest: vec![7].into(),
+            attributes: [("k".to_owned(), AttributeValue::default())].into(),
+            ..PutRecord::default()
+        };
+        change(&mut record);
+        fingerprint(&Command::Put(PutRecords { dimension: 1, records: vec![record], ..PutRecords::default() }))
+    }
+
+    #[test]
+    fn a_fingerprint_covers_exactly_what_the_caller_sent() {
+        let base = put(|_| {});
+        assert_eq!(put(|r| r.embedding = vec![9; 4].into()), base, "a picture embedded elsewhere is the same picture");
+        assert_ne!(put(|r| r.id = "b".into()), base);
+        assert_ne!(put(|r| r.content_digest = vec![8].into()), base);
+        assert_ne!(put(|r| r.attributes.clear()), base);
+        assert_ne!(put(|r| r.expected_etag = Some(String::new())), base);
+        assert_eq!(put(|r| add_colours(&mut r.attributes, Some(colours::value(&["red"])))), base, "so are its colours");
+        let sent = put(|r| r.content_digest = Bytes::new());
+        assert_ne!(sent, base);
+        let other = put(|r| (r.content_digest, r.embedding) = (Bytes::new(), vec![9; 4].into()));
+        assert_ne!(other, sent);
+        let delete = |ids: &[&str]| {
+            fingerprint(&Command::Delete(DeleteRecords {
+                ids: ids.iter().map(|id| (*id).to_owned()).collect(),
+                ..Default::default()
+            }))
+        };
+        assert_ne!(delete(&["a", "b"]), delete(&["ab"]));
+        assert_ne!(delete(&["a"]), base);
+    }
+}

@@ -1,0 +1,67 @@
+//! The digest of a set of records: independent of their order, and cheap to update.
+//!
+//! Each record hashes to 128 bits (BLAKE3, truncated). The digest of a set is their sum modulo 2^128, so adding or removing
+//! a record is one addition (the additive multiset hash "MSet-Add-Hash" of Clarke, Devadas, van Dijk, Gassend and Suh,
+//! 2003). It detects damage and divergence, but not forgery.
+
+use std::num::Wrapping;
+
+use bytes::Bytes;
+use omma_proto::internal::v1::PutRecord;
+use prost::Message;
+
+use crate::images::persist::keys::RecordKey;
+
+/// The hash of one record or of a set of records.
+pub(in crate::images) type Digest = Wrapping<u128>;
+
+/// The digest of one record, over everything that is stored of it.
+pub(in crate::images) fn of(uid: u64, key: RecordKey, record: &PutRecord) -> Digest {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(&uid.to_le_bytes()).update(&key.to_le_bytes());
+    // Attributes are in an ordered map, so that a record has only one encoding.
+    hasher.update(&record.encode_to_vec());
+    from_bytes(&hasher.finalize().as_bytes()[..16])
+}
+
+/// The inverse of [`to_bytes`]; zero for bytes of another length.
+pub(in crate::images) fn from_bytes(bytes: &[u8]) -> Digest {
+    Wrapping(bytes.try_into().map_or(0, u128::from_le_bytes))
+}
+
+pub(in crate::images) fn to_bytes(digest: Digest) -> Bytes {
+    Bytes::copy_from_slice(&digest.0.to_le_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn record(n: u64) -> PutRecord {
+        PutRecord { id: n.to_string(), ..PutRecord::default() }
+    }
+
+    proptest! {
+        #[test]
+        fn order_does_not_matter_and_removal_undoes(mut keys in prop::collection::vec(any::<u64>(), 1..20)) {
+            let sum = |keys: &[u64]| keys.iter().map(|&k| of(1, k, &record(k))).sum::<Digest>();
+            let all = sum(&keys);
+            keys.reverse();
+            prop_assert_eq!(sum(&keys), all);
+            let last = keys.pop().unwrap();
+            prop_assert_eq!(all - of(1, last, &record(last)), sum(&keys));
+            prop_assert_eq!(from_bytes(&to_bytes(all)), all);
+        }
+    }
+
+    #[test]
+    fn every_field_counts() {
+        let base = of(1, 2, &record(3));
+        assert_ne!(base, of(2, 2, &record(3)));
+        assert_ne!(base, of(1, 3, &record(3)));
+        assert_ne!(base, of(1, 2, &record(4)));
+        assert_ne!(base, of(1, 2, &PutRecord { embedding: vec![1, 2, 3, 4].into(), ..record(3) }));
+        assert_ne!(base, of(1, 2, &PutRecord { content_digest: vec![1].into(), ..record(3) }));
+    }
+}

@@ -1,0 +1,177 @@
+//! Recognises requests that were executed before. Pure.
+//!
+//! A retry is usually the same command. After slots have moved, the coordinator may split the request in another way. Then
+//! each image is looked up separately.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, StoredOutcome};
+use prost::Message;
+
+use super::command::refused;
+
+/// The effect on one image: a put's effect, or whether a delete found it.
+pub(in crate::images) type Effect = i32;
+
+/// Looks up a request among the `stored` outcomes with its id. Returns its outcome if the whole request was executed,
+/// or a refusal if its id belongs to another request. Otherwise returns the known effect on each image; `None`: the
+/// image is new. Without stored outcomes, all are new.
+///
+/// `may_be_new` tells whether an image can be new although others of the request are known. All images can be new if
+/// every outcome came with slots from other groups: this group may not have got its own part of the request yet.
+pub(super) fn look_up(
+    stored: &[StoredOutcome],
+    fingerprint: &Bytes,
+    parts: &[u64],
+    may_be_new: impl Fn(u64) -> bool,
+) -> ControlFlow<Bytes, Vec<Option<Effect>>> {
+    if stored.is_empty() {
+        return ControlFlow::Continue(Vec::new());
+    }
+    if let Some(whole) = stored.iter().find(|outcome| outcome.fingerprint == fingerprint) {
+        return ControlFlow::Break(whole.outcome.clone());
+    }
+    let known: Vec<_> = stored.iter().filter_map(effects).collect();
+    let effect = |part: &u64| {
+        known.iter().find_map(|(parts, effects)| effects.get(parts.iter().position(|p| p == part)?).copied())
+    };
+    let found: Vec<_> = parts.iter().map(effect).collect();
+    let all_imported = stored.iter().all(|outcome| outcome.position > 0);
+    let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || all_imported || may_be_new(*part);
+    let explained = parts.iter().zip(&found).all(|(part, effect)| is_explained(part, effect));
+    match explained && !parts.is_empty() {
+        true => ControlFlow::Continue(found),
+        false => ControlFlow::Break(refused(ImageRefusal::RequestIdReused).encode_to_vec().into()),
+    }
+}
+
+/// The parts of a request, and the effect on each.
+fn effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
+    let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
+    let existed = outcome.existed.iter().map(|e| Effect::from(*e));
+    Some((stored.parts.as_slice(), outcome.effects.iter().copied().chain(existed).collect()))
+}
+
+/// The part of a command whose effects are not `known`; `None` if all are.
+pub(super) fn remaining(command: Command, known: &[Option<Effect>]) -> Option<Command> {
+    if !known.is_empty() && known.iter().all(Option::is_some) {
+        return None;
+    }
+    let mut is_new = known.iter().map(Option::is_none);
+    let mut keep = || is_new.next().unwrap_or(true);
+    Some(match command {
+        Command::Put(mut put) => {
+            put.records.retain(|_| keep());
+            Command::Put(put)
+        }
+        Command::Delete(mut delete) => {
+            let kept: Vec<bool> = delete.ids.iter().map(|_| keep()).collect();
+            let (mut ids, mut keys) = (kept.iter(), kept.iter());
+            delete.ids.retain(|_| *ids.next().unwrap_or(&true));
+            delete.keys.retain(|_| *keys.next().unwrap_or(&true));
+            Command::Delete(delete)
+        }
+        other => other,
+    })
+}
+
+/// Merges the known effects with the outcome of the remaining part.
+pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is_delete: bool) -> ImageOutcome {
+    if outcome.refusal() != ImageRefusal::Unspecified || known.iter().all(Option::is_none) {
+        return outcome;
+    }
+    let mut new = outcome.effects.into_iter().chain(outcome.existed.into_iter().map(Effect::from));
+    let all: Vec<Effect> = known.iter().map(|k| k.or_else(|| new.next()).unwrap_or_default()).collect();
+    match is_delete {
+        true => delete_outcome(all.into_iter().map(|e| e != 0).collect()),
+        false => ImageOutcome { effects: all, ..ImageOutcome::default() },
+    }
+}
+
+/// The outcome of a delete.
+pub(super) fn delete_outcome(existed: Vec<bool>) -> ImageOutcome {
+    let deleted_count = existed.iter().filter(|e| **e).count() as u32;
+    ImageOutcome { deleted_count, existed, ..ImageOutcome::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::ControlFlow::{Break, Continue};
+
+    use super::*;
+    use omma_proto::internal::v1::DeleteRecords;
+    use omma_proto::v1::PutEffect;
+
+    /// The outcomes of one request. The first is this group's own.
+    fn outcomes(all: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {
+        let outcome = |(position, (fingerprint, parts, effects)): (u32, &(u8, &[u64], &[PutEffect]))| {
+            let effects = effects.iter().map(|e| *e as i32).collect();
+            let outcome = ImageOutcome { effects, ..ImageOutcome::default() }.encode_to_vec().into();
+            let (fingerprint, parts) = (vec![*fingerprint].into(), parts.to_vec());
+            StoredOutcome { position, outcome, fingerprint, parts, ..StoredOutcome::default() }
+        };
+        (0..).zip(all).map(outcome).collect()
+    }
+
+    type Found = ControlFlow<Bytes, Vec<Option<Effect>>>;
+
+    fn look(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> Found {
+        look_up(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
+    }
+
+    fn id_reused() -> Found {
+        Break(refused(ImageRefusal::RequestIdReused).encode_to_vec().into())
+    }
+
+    fn is_known(found: Found) -> bool {
+        found.is_break() && found != id_reused()
+    }
+
+    #[test]
+    fn parts_are_known_whichever_group_executed_them() {
+        use PutEffect::{Created, Replaced};
+        // One request to two groups, whose slots are now in one.
+        let both = outcomes(&[(1, &[5, 6], &[Created, Replaced]), (2, &[101], &[Replaced])]);
+        assert_eq!(look(&outcomes(&[]), 1, &[5]), Continue(vec![]));
+        assert!(is_known(look(&both, 2, &[101])));
+        let effects = |all: &[PutEffect]| Found::Continue(all.iter().map(|e| Some(*e as i32)).collect());
+        assert_eq!(look(&both, 3, &[6]), effects(&[Replaced]));
+        assert_eq!(look(&both, 3, &[101, 5, 6]), effects(&[Replaced, Created, Replaced]));
+        assert_eq!(look(&both, 3, &[5, 102]), Continue(vec![Some(Created as i32), None]), "102 came later");
+        assert_eq!(look(&both, 3, &[5, 7]), id_reused(), "7 was always here");
+        assert_eq!(look(&both, 3, &[7]), id_reused());
+    }
+
+    #[test]
+    fn imported_outcomes_do_not_block_this_groups_own_part() {
+        use PutEffect::{Created, Replaced};
+        // Image 5 came here with its slot, before the part with image 7 was written.
+        let came = outcomes(&[(1, &[5], &[Created])]).remove(0);
+        let mut imported = vec![StoredOutcome { position: 1, ..came.clone() }];
+        assert_eq!(look(&imported, 2, &[7]), Continue(vec![None]));
+        assert_eq!(look(&imported, 2, &[5, 7]), Continue(vec![Some(Created as i32), None]));
+        imported.push(StoredOutcome { fingerprint: vec![2].into(), parts: vec![7], ..came });
+        assert!(is_known(look(&imported, 2, &[7])));
+        assert_eq!(look(&imported, 3, &[9]), id_reused(), "this group has executed its part");
+        assert_eq!(look(&outcomes(&[(1, &[5], &[Replaced])]), 2, &[7]), id_reused());
+    }
+
+    #[test]
+    fn the_remaining_part_is_executed_and_merged_in_order() {
+        let ids = |command| match command {
+            Command::Delete(DeleteRecords { ids, .. }) => ids,
+            other => panic!("{other:?}"),
+        };
+        let delete =
+            Command::Delete(DeleteRecords { ids: vec!["a".into(), "b".into(), "c".into()], ..Default::default() });
+        let known = [None, Some(1), None];
+        assert_eq!(ids(remaining(delete.clone(), &known).unwrap()), ["a", "c"]);
+        assert!(remaining(delete, &[Some(1); 3]).is_none());
+        let whole = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
+        assert_eq!((whole.deleted_count, whole.existed), (2, vec![false, true, true]));
+        let refused = ImageOutcome { refusal: ImageRefusal::SlotsMoved.into(), ..ImageOutcome::default() };
+        assert_eq!(merge_outcomes(refused.clone(), &known, true), refused);
+    }
+}

@@ -1,0 +1,170 @@
+//! Stores the parts of a checkpoint in a sled store that is written once. This is the only file that names sled.
+//!
+//! sled hangs, or allocates memory without bound, on damaged files. So the digest of its large files is checked before
+//! sled opens them. sled rewrites its few small files whenever it opens a store, so their contents are kept with the
+//! digest and restored each time.
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::thread::JoinHandle;
+
+use omma_proto::internal::v1::{CheckpointFiles, SmallFile};
+use sled::InlineArray;
+use xxhash_rust::xxh3::Xxh3;
+
+type Db = sled::Db<LEAF_FANOUT>;
+
+/// Entries per leaf. A change of one entry rewrites its leaf. Part of the format.
+const LEAF_FANOUT: usize = 16;
+/// Bytes of a part per entry. sled keeps 512 leaves in memory, however small its cache. Smaller ones are slow to write.
+const CHUNK: usize = 32 << 10;
+const CACHE_BYTES: usize = 8 << 20;
+/// zstd's level. Embeddings hardly compress, and higher levels take longer.
+const COMPRESSION_LEVEL: i32 = -7;
+/// sled's folder of large files, which opening a store does not change.
+const LARGE: &str = "slabs";
+
+/// Writes `parts` into `folder`, which must not exist; they are on disk when this returns.
+pub(in crate::images) fn write(folder: &Path, parts: &[&[u8]]) -> Result<CheckpointFiles> {
+    let db = open(folder)?;
+    let written = parts.iter().zip(0u8..).try_for_each(|(part, number)| {
+        part.chunks(CHUNK).zip(0u32..).try_for_each(|(chunk, at)| db.insert(key(number, at), chunk).map(drop))
+    });
+    if let Err(error) = written.and_then(|()| db.flush().map(drop)) {
+        // Closing the store would flush it again, and sled aborts the process if that fails.
+        std::mem::forget(db);
+        return Err(error);
+    }
+    drop(db);
+    let small = files(folder)?.into_iter().filter(|file| !is_large(folder, file));
+    let small = small.map(|file| {
+        let name = file.strip_prefix(folder).map_err(Error::other)?.to_string_lossy().into_owned();
+        Ok(SmallFile { name, content: fs::read(&file)?.into() })
+    });
+    Ok(CheckpointFiles {
+        parts: parts.len() as u32,
+        small: small.collect::<Result<_>>()?,
+        digest: digest(folder)?.into(),
+    })
+}
+
+/// Reads a part from its beginning to its end.
+pub(in crate::images) struct PartReader {
+    /// `None` only while this is dropped.
+    chunks: Option<Receiver<Result<InlineArray>>>,
+    /// Reads ahead: unpacking the chunks takes about as long as using them.
+    thread: Option<JoinHandle<()>>,
+    chunk: InlineArray,
+    /// Number of bytes of `chunk` that were read.
+    at: usize,
+}
+
+impl PartReader {
+    fn new(db: &Db, part: u8) -> Result<Self> {
+        /// Chunks to read ahead.
+        const AHEAD: usize = 32;
+        let (sender, chunks) = sync_channel(AHEAD);
+        // Without an end, because sled reads all entries behind it, too.
+        let entries = db.range(key(part, 0)..);
+        let read = move || {
+            let is_of_part = |entry: &Result<(InlineArray, _)>| entry.as_ref().map_or(true, |(key, _)| key[0] == part);
+            for entry in entries.take_while(is_of_part) {
+                // It fails if nobody reads any more.
+                if sender.send(entry.map(|(_, chunk)| chunk)).is_err() {
+                    return;
+                }
+            }
+        };
+        let thread = std::thread::Builder::new().name("checkpoint".to_owned()).spawn(read)?;
+        Ok(Self { chunks: Some(chunks), thread: Some(thread), chunk: InlineArray::default(), at: 0 })
+    }
+}
+
+/// Waits for the thread: the store cannot be opened again before it has ended.
+impl Drop for PartReader {
+    fn drop(&mut self) {
+        // Then the thread has nobody to send to.
+        self.chunks = None;
+        let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+impl Read for PartReader {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
+        while self.at == self.chunk.len() {
+            let Some(Ok(chunk)) = self.chunks.as_ref().map(Receiver::recv) else { return Ok(0) };
+            (self.chunk, self.at) = (chunk?, 0);
+        }
+        let count = (&self.chunk[self.at..]).read(buffer)?;
+        self.at += count;
+        Ok(count)
+    }
+}
+
+/// Opens the parts that were written into `folder`. Fails with [`ErrorKind::InvalidData`] if the files have changed.
+pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Result<Vec<PartReader>> {
+    if digest(folder)? != written.digest {
+        return Err(Error::new(ErrorKind::InvalidData, "its files have changed since they were written"));
+    }
+    for file in files(folder)?.into_iter().filter(|file| !is_large(folder, file)) {
+        fs::remove_file(file)?;
+    }
+    for SmallFile { name, content } in &written.small {
+        fs::write(folder.join(name), content)?;
+    }
+    let db = open(folder)?;
+    (0..written.parts as u8).map(|part| PartReader::new(&db, part)).collect()
+}
+
+fn open(folder: &Path) -> Result<Db> {
+    let path = folder.to_owned();
+    sled::Config {
+        path,
+        cache_capacity_bytes: CACHE_BYTES,
+        flush_every_ms: None,
+        zstd_compression_level: COMPRESSION_LEVEL,
+        ..sled::Config::default()
+    }
+    .open()
+}
+
+fn key(part: u8, chunk: u32) -> [u8; 5] {
+    let [a, b, c, d] = chunk.to_be_bytes();
+    [part, a, b, c, d]
+}
+
+fn is_large(folder: &Path, file: &Path) -> bool {
+    file.starts_with(folder.join(LARGE))
+}
+
+/// Digest of the names and contents of all large files.
+fn digest(folder: &Path) -> Result<Vec<u8>> {
+    let mut hasher = Xxh3::new();
+    for file in files(&folder.join(LARGE))? {
+        hasher.update(file.file_name().unwrap_or_default().as_encoded_bytes());
+        hasher.update(&file.metadata()?.len().to_le_bytes());
+        let mut content = BufReader::with_capacity(256 << 10, File::open(&file)?);
+        while let bytes @ [_, ..] = content.fill_buf()? {
+            hasher.update(bytes);
+            let count = bytes.len();
+            content.consume(count);
+        }
+    }
+    Ok(hasher.digest128().to_le_bytes().to_vec())
+}
+
+/// All files in a folder and its subfolders, sorted by name.
+pub(super) fn files(folder: &Path) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        match path.is_dir() {
+            true => found.extend(files(&path)?),
+            false => found.push(path),
+        }
+    }
+    found.sort_unstable();
+    Ok(found)
+}

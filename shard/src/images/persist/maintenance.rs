@@ -1,0 +1,241 @@
+//! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
+//! what is left of dropped collections and forgotten outcomes.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
+use std::time::{Duration, Instant};
+
+use super::compaction::IDLE_TIME;
+use super::{checkpoint, compaction, keys};
+use crate::group::state_machine::StateError;
+use crate::images::apply::outcomes;
+use crate::images::collection::Collection;
+use crate::images::replica_data::ReplicaData;
+use crate::images::state::Inner;
+use crate::metrics::{CHECKPOINT_SECONDS, REBUILDS};
+use crate::store::Batch;
+use omma_index::attributes;
+
+/// Images that are added to a graph before the thread turns to the next collection.
+const BATCH_SIZE: usize = 256;
+/// Wait when there was nothing to do. It doubles each time, up to `MAX_IDLE_WAIT`. Meanwhile searches compare new images
+/// exactly, so results do not suffer.
+const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
+const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
+/// Wait after a failure, so that a full disk is not retried all the time.
+const RETRY_WAIT: Duration = Duration::from_secs(5);
+
+/// The maintenance thread, which ends when this is dropped.
+pub(in crate::images) struct Maintenance {
+    /// The thread ends once this is dropped.
+    running: Option<mpsc::Sender<()>>,
+    thread: Option<std::thread::JoinHandle<()>>,
+}
+
+impl Maintenance {
+    pub(in crate::images) fn start(state: Arc<Inner>) -> Result<Self, StateError> {
+        let (running, stopped) = mpsc::channel::<()>();
+        let thread = std::thread::Builder::new().name(format!("images-{}", state.group)).spawn(move || {
+            let mut schedule = Schedule {
+                stopped,
+                upkeep: Instant::now(),
+                waits_for_disk: false,
+                removed_outcomes: 0,
+                last_applied: (0, Instant::now()),
+            };
+            let mut wait = Duration::ZERO;
+            while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
+                // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
+                wait = match catch_unwind(AssertUnwindSafe(|| round(&state, &mut schedule))) {
+                    Ok(Ok(true)) => Duration::ZERO,
+                    Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
+                    Ok(Err(error)) => {
+                        tracing::error!(group = state.group, %error, "maintenance failed; trying again");
+                        RETRY_WAIT
+                    }
+                    Err(_) => {
+                        tracing::error!(group = state.group, "maintenance panicked; trying again");
+                        RETRY_WAIT
+                    }
+                };
+            }
+        })?;
+        Ok(Self { running: Some(running), thread: Some(thread) })
+    }
+}
+
+impl Drop for Maintenance {
+    fn drop(&mut self) {
+        drop(self.running.take());
+        let _ = self.thread.take().map(std::thread::JoinHandle::join);
+    }
+}
+
+/// What the thread remembers between rounds.
+struct Schedule {
+    /// Disconnected once the thread must end.
+    stopped: mpsc::Receiver<()>,
+    /// The next check for rebuilds and checkpoints. It is delayed after one failed or the disk was full, because checking
+    /// takes longer for a larger graph.
+    upkeep: Instant,
+    /// Whether checkpoints wait for free disk space.
+    waits_for_disk: bool,
+    /// No forgotten outcome is left up to this log index.
+    removed_outcomes: u64,
+    /// The applied index, and the time of its last change.
+    last_applied: (u64, Instant),
+}
+
+/// One round over all collections. Returns whether more work can be done immediately.
+fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
+    state.backup_snapshots.drop_idle();
+    let data = state.data();
+    let mut busy = false;
+    for collection in data.collections.all_live() {
+        let linked = collection.index.link(BATCH_SIZE)?;
+        // Once all are linked, checks whether later images have disconnected earlier ones.
+        let is_busy = linked == BATCH_SIZE || collection.index.verify(BATCH_SIZE)? > 0;
+        busy |= is_busy;
+        attributes::compact(&collection.attributes);
+        // New images are added to the graph even if this fails.
+        if schedule.upkeep <= Instant::now()
+            && let Err(error) = rebuild_and_checkpoint(state, &data, &collection, schedule, is_busy)
+        {
+            schedule.upkeep = Instant::now() + RETRY_WAIT;
+            let (group, collection_uid) = (state.group, collection.uid);
+            tracing::error!(group, collection_uid, %error, "cannot update a graph; trying again");
+        }
+    }
+    for uid in data.collections.awaiting_cleanup() {
+        for prefix in keys::contents(uid) {
+            data.table.remove_prefix(&prefix)?;
+        }
+        checkpoint::remove(&data.checkpoints, uid)?;
+        // Otherwise each restart would look for the records of every collection that was ever dropped.
+        data.table.insert(keys::cleared(uid), [])?;
+        data.collections.cleared(uid);
+    }
+    delete_old_removals(&data)?;
+    busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
+    compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
+    Ok(busy)
+}
+
+/// Rebuilds the graph and writes a checkpoint, if they are due. While the disk is full, checkpoints wait.
+fn rebuild_and_checkpoint(
+    state: &Inner,
+    data: &Arc<ReplicaData>,
+    collection: &Collection,
+    schedule: &mut Schedule,
+    is_busy: bool,
+) -> Result<(), StateError> {
+    if collection.index.needs_rebuild() {
+        // It may take minutes. A stopped replica, an installed snapshot and a deleted collection need none.
+        let is_needed = || {
+            schedule.stopped.try_recv() == Err(TryRecvError::Empty)
+                && Arc::ptr_eq(data, &state.data())
+                && data.collections.live(collection.uid).is_some()
+        };
+        if !is_needed() || !rebuild(data, collection, is_needed)? {
+            return Ok(());
+        }
+    }
+    let stats = collection.index.stats();
+    // Images that are not checked yet would all be checked again after a restart.
+    let is_idle = !is_busy && stats.unindexed == 0 && schedule.last_applied.1.elapsed() >= IDLE_TIME;
+    if !checkpoint::is_due(*collection.covered.lock(), stats.graph, is_idle) {
+        return Ok(());
+    }
+    // A graph takes more memory than disk space.
+    let disk_space = data.config.disk_space.check_for_file(collection.index.memory_bytes() as u64);
+    let waited = std::mem::replace(&mut schedule.waits_for_disk, disk_space.is_err());
+    let Err(why) = disk_space else { return write_checkpoint(state, data, collection) };
+    schedule.upkeep = Instant::now() + RETRY_WAIT;
+    if !waited {
+        tracing::warn!(group = state.group, %why, "no checkpoints until there is room: a restart will take longer");
+    }
+    Ok(())
+}
+
+/// Removes the records of removals during slot moves that have ended. Move ids grow.
+fn delete_old_removals(data: &ReplicaData) -> Result<(), StateError> {
+    let slots = data.slots();
+    let first_needed = slots.current_move.as_ref().map_or(slots.last_move_id + 1, |m| m.move_id);
+    let mut batch = Batch::default();
+    for entry in data.table.range(keys::REMOVALS.to_vec()..keys::removals(first_needed)).take(BATCH_SIZE) {
+        batch.remove(entry?.0);
+    }
+    Ok(data.table.apply(batch)?)
+}
+
+/// Gives up, and returns `false`, once `is_needed` does.
+fn rebuild(data: &ReplicaData, collection: &Collection, is_needed: impl Fn() -> bool) -> Result<bool, StateError> {
+    tracing::info!(collection_uid = collection.uid, "rebuilding the graph without removed images");
+    let may_continue = || {
+        // All graphs still get new images. If that fails, it fails again in the next round, which reports it.
+        data.collections.all_live().iter().for_each(|other| drop(other.index.link(BATCH_SIZE)));
+        is_needed()
+    };
+    if !collection.index.rebuild(may_continue)? {
+        return Ok(false);
+    }
+    REBUILDS.inc();
+    // The old checkpoint must be replaced: its graph contains removed images that the new graph does not know of.
+    collection.covered.lock().count = 0;
+    let stats = collection.index.stats();
+    if stats.graph + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
+        return Ok(true);
+    }
+    // So few images get no new one. The tombstones go last, because a restart needs them as long as it finds the old one.
+    checkpoint::remove(&data.checkpoints, collection.uid)?;
+    *collection.covered.lock() = checkpoint::CheckpointExtent::default();
+    delete_old_tombstones(data, collection)?;
+    Ok(true)
+}
+
+fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
+    let Some(stored) = data.collections.stored(collection.uid) else { return Ok(()) };
+    let started = Instant::now();
+    let export = collection.index.export();
+    // Exported after the graph: a record that is removed from now on leaves a tombstone, which a restart applies to both.
+    let attributes = attributes::export(&collection.attributes, export.watermark);
+    // The graph must not contain records that a crash can still lose.
+    state.store.flush()?;
+    let covered = checkpoint::write(&data.checkpoints, &stored, &export, &attributes)?;
+    *collection.covered.lock() = covered;
+    *state.checkpointed.lock() = Some(Instant::now());
+    CHECKPOINT_SECONDS.observe_duration(started.elapsed());
+    delete_old_tombstones(data, collection)?;
+    tracing::info!(
+        group = state.group,
+        collection_uid = collection.uid,
+        images = covered.count,
+        bytes = export.bytes.len(),
+        attribute_bytes = attributes.len(),
+        attribute_memory = collection.attributes.read().memory_bytes(),
+        took = ?started.elapsed(),
+        "checkpoint written"
+    );
+    Ok(())
+}
+
+/// Removes the tombstones of records that the graph does not hold. If there is a checkpoint, it must be of this graph.
+fn delete_old_tombstones(data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
+    /// Writes wait while this many are removed.
+    const BATCH: usize = 1_000;
+    let is_obsolete = |key: &u64| !collection.index.is_removed(*key);
+    let mut found = Vec::new();
+    for entry in data.table.prefix(&keys::tombstones(collection.uid)) {
+        found.extend(Some(keys::trailing_key(&entry?.0)?).filter(is_obsolete));
+    }
+    found.chunks(BATCH).try_for_each(|found| {
+        // Applying entries holds this lock from before it stores a tombstone until the index knows of it.
+        let _apply_lock = data.apply_lock.lock();
+        let mut batch = Batch::default();
+        for key in found.iter().filter(|key| is_obsolete(key)) {
+            batch.remove(keys::tombstone(collection.uid, *key));
+        }
+        Ok(data.table.apply(batch)?)
+    })
+}

@@ -1,0 +1,11 @@
+//! What a replica keeps on disk: [`records`] under their [`keys`] in the store, and a [`checkpoint`] of each index.
+//! [`maintenance`] writes checkpoints and reclaims space in the background.
+
+pub(super) mod checkpoint;
+mod checkpoint_store;
+mod compaction;
+pub(super) mod keys;
+pub(super) mod maintenance;
+pub mod offline;
+pub(super) mod preload;
+pub(super) mod records;

@@ -1,0 +1,95 @@
+//! The changes of commands that move slots between groups. [`crate::images::apply::state_machine`] has those of all others.
+
+use std::sync::Arc;
+
+use omma_common::slot::slot_of;
+use omma_proto::internal::v1::{
+    ImageOutcome, ImageRefusal, ImportRecords, PurgeRecords, SlotState, StepSlots, StoredOutcome,
+};
+
+use super::slots::Slots;
+use crate::format::{message_with_checksum, with_checksum};
+use crate::group::state_machine::StateError;
+use crate::images::apply::command::refused;
+use crate::images::apply::outcomes;
+use crate::images::apply::state_machine::{PendingChanges, is_malformed};
+use crate::images::persist::keys::{self, RecordKey};
+
+impl PendingChanges<'_> {
+    /// Changes the slots, unless `change` refuses.
+    fn change_slots<T>(&mut self, change: impl FnOnce(&mut Slots) -> Option<T>) -> Option<T> {
+        let mut slots = (*self.slots).clone();
+        let changed = change(&mut slots)?;
+        self.batch.insert(keys::SLOTS, message_with_checksum(&slots.to_stored()));
+        self.slots = Arc::new(slots);
+        Some(changed)
+    }
+
+    pub(in crate::images) fn step_slots(&mut self, index: u64, step: &StepSlots) -> ImageOutcome {
+        match self.change_slots(|slots| slots.step(index, step)) {
+            Some(()) => ImageOutcome::default(),
+            None => refused(ImageRefusal::OutOfStep),
+        }
+    }
+
+    /// Records the removal of an image whose slot is moving away.
+    pub(in crate::images) fn note_removal(&mut self, uid: u64, key: RecordKey, id: &str) {
+        if self.slots.state(slot_of(id)) == SlotState::Leaving
+            && let Some(current_move) = &self.slots.current_move
+        {
+            self.batch.insert(keys::removal(current_move.move_id, uid, key), with_checksum(id.as_bytes()));
+        }
+    }
+
+    /// Imports a batch of changes, if it is the next one.
+    pub(in crate::images) fn import(
+        &mut self,
+        uid: u64,
+        index: u64,
+        import: ImportRecords,
+    ) -> Result<ImageOutcome, StateError> {
+        let ImportRecords { move_id, from, to, dropped_uids, removed_ids, dimension, quantization, records, outcomes } =
+            import;
+        let (Some(from), Some(to), false) = (from, to, is_malformed(dimension, &records)) else {
+            return Ok(refused(ImageRefusal::Invalid));
+        };
+        let Some(arriving) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
+            return Ok(refused(ImageRefusal::OutOfStep));
+        };
+        for dropped in dropped_uids {
+            if self.known_collection(dropped).is_none_or(|c| !c.dropped) {
+                self.drop_collection(dropped);
+            }
+        }
+        for id in removed_ids.into_iter().filter(|id| arriving.contains(slot_of(id))) {
+            self.delete_id(uid, id)?;
+        }
+        if !records.is_empty() {
+            let collection = self.collection_mut(uid, dimension, quantization);
+            if !collection.dropped && collection.dimension == dimension {
+                let ours = |id: &str| arriving.contains(slot_of(id));
+                for (position, record) in records.into_iter().enumerate().filter(|(_, record)| ours(&record.id)) {
+                    self.put_record(uid, keys::record_key(index, position), record, 0)?;
+                }
+            }
+        }
+        for (position, outcome) in (1..).zip(outcomes) {
+            let known = self.outcomes_of(outcomes::scope_of(&outcome), &outcome.request_id)?;
+            if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
+                self.store_outcome(known, StoredOutcome { index, position, ..outcome });
+            }
+        }
+        Ok(ImageOutcome::default())
+    }
+
+    /// Removes images of released slots.
+    pub(in crate::images) fn purge(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
+        let mut deleted_count = 0;
+        for id in purge.ids {
+            if self.slots.state(slot_of(&id)) == SlotState::Gone {
+                deleted_count += u32::from(self.delete_id(uid, id)?);
+            }
+        }
+        Ok(ImageOutcome { deleted_count, ..ImageOutcome::default() })
+    }
+}
