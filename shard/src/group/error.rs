@@ -4,8 +4,8 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use tonic::Status;
 
-use super::damage::Damage;
 use crate::disk_space::DiskFull;
+use crate::log::damage::Damage;
 use crate::store::StoreError;
 
 /// A request to a replica failed, or the log cannot be used.

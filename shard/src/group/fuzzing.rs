@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use omma_proto::internal::v1 as proto;
 use prost::Message;
 
-use super::log_record::{RecordKind, decode_record, encode_record};
 use super::wire;
+use crate::log::record::{RecordKind, decode_record, encode_record};
 
 /// Checks that a message can be written and read again. `None`: the bytes are no valid message.
 fn both_ways<M: Message + Default + Debug + PartialEq, T>(

@@ -13,23 +13,23 @@ use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::damage::Damage;
 use super::error::GroupError;
 use super::lease::Lease;
-use super::log_db::LogDb;
-use super::log_store::LogStore;
 use super::network::Network;
 use super::peers::{AddressBook, Peers};
 use super::proposals::Proposals;
-use super::purging::{SnapshotTransfers, purge_log};
 use super::replica::{Inner, Replica};
 use super::state_machine::StateMachine;
 use super::state_machine_adapter::StateMachineAdapter;
 use super::status::group_state;
+use super::storage::log_db::LogDb;
+use super::storage::log_store::LogStore;
+use super::storage::purging::{SnapshotTransfers, purge_log};
 use super::timings::RaftTimings;
 use super::types::Raft;
 use super::vote_blackout;
 use crate::disk_space::DiskSpace;
+use crate::log::damage::Damage;
 use crate::runtime::blocking;
 use crate::store::StoreError;
 

@@ -1,44 +1,36 @@
-//! One replica of one Raft group: proposals, read barriers, status, log storage and network. Only this folder names
+//! One replica of one Raft group: proposals, read barriers, status and network. Only this folder names
 //! openraft.
 //!
 //! The rest of the node uses [`host`] and [`replica`], with [`error`] and [`timings`]. A write is proposed by
 //! [`proposals`]; once it is committed, [`state_machine_adapter`] applies it to a [`state_machine::StateMachine`].
-//! [`barrier`] and [`lease`] make reads fresh. [`log_store`] keeps a group's log in [`log_db`], and one [`log_writer`]
-//! thread writes the logs of all groups to [`crate::log`]. [`network`] sends to [`peers`], [`snapshot`] transfers
-//! snapshots, and [`wire`] converts what is sent and stored.
+//! [`barrier`] and [`lease`] make reads fresh. [`storage`] presents [`crate::log`] to openraft. [`network`] sends to
+//! [`peers`], [`snapshot`] transfers snapshots, and [`wire`] converts what is sent and stored.
 
 mod barrier;
-mod damage;
-mod entry_cache;
 pub mod error;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub mod host;
 mod inbound;
 mod lease;
-mod loaded_log;
-mod log_db;
-mod log_record;
-mod log_store;
-mod log_writer;
 mod members;
 mod network;
 pub mod peers;
 mod proposal_trace;
 mod proposals;
-mod purging;
 pub mod replica;
 mod snapshot;
 pub mod state_machine;
 mod state_machine_adapter;
 pub mod status;
+mod storage;
 pub mod timings;
 mod types;
 mod vote_blackout;
 mod wire;
 
+pub use crate::log::damage::Damage;
 pub use barrier::Barrier;
-pub use damage::Damage;
 pub use error::GroupError;
 pub use host::GroupHost;
 pub(crate) use inbound::RaftApi;

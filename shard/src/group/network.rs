@@ -23,9 +23,9 @@ use tonic::{Code, Status};
 
 use super::lease::Lease;
 use super::peers::{Peer, Peers};
-use super::purging::SnapshotTransfers;
 use super::snapshot::{SNAPSHOT_STALL, SnapshotChecksum};
 use super::state_machine::{SnapshotChunks, StateError};
+use super::storage::purging::SnapshotTransfers;
 use super::types::{Config, Instant, RpcError, Snapshot, Vote};
 use super::wire::{self, Malformed};
 

@@ -5,6 +5,8 @@ use std::time::Instant;
 
 use omma_common::telemetry::TracePoint;
 
+use crate::log::queue::Flushed;
+
 /// Accompanies a command through Raft, in this process only. Empty if the trace is not recorded.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ProposalTrace(Option<Arc<Inner>>);
@@ -24,15 +26,6 @@ impl PartialEq for ProposalTrace {
 }
 
 impl Eq for ProposalTrace {}
-
-/// One flush of the log.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Flushed {
-    pub(super) begun: Instant,
-    pub(super) done: Instant,
-    /// Entries that the flush made durable.
-    pub(super) entries: usize,
-}
 
 impl ProposalTrace {
     /// For a proposal of the current span.

@@ -17,11 +17,11 @@ use tokio::time::Instant;
 
 use super::error::GroupError;
 use super::lease::Lease;
-use super::log_store::LogStore;
 use super::peers::Peers;
 use super::proposals::Proposals;
 use super::state_machine::StateMachine;
 use super::status::{GroupState, Role, group_state};
+use super::storage::log_store::LogStore;
 use super::types::{Config, Raft};
 use crate::runtime::blocking;
 

@@ -12,11 +12,11 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use prost::Message;
 
-use super::damage::{Damage, DamageRegistry};
 use super::lease::Lease;
 use super::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 use super::types::{Command, Config, LogId, Snapshot, SnapshotMeta, StoredMembership};
 use super::wire;
+use crate::log::damage::{Damage, DamageRegistry};
 use crate::metrics::{APPLIED_ENTRIES, APPLY_SECONDS, SNAPSHOTS};
 
 /// A chunk is applied once it has this many entries or bytes, or when no more entries are ready.

@@ -10,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use tokio::time::Instant;
 
-use super::log_store::LogStore;
+use super::storage::log_store::LogStore;
 use super::timings::RaftTimings;
 use super::types::{Config, Raft};
 

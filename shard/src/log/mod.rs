@@ -1,5 +1,5 @@
-//! The store of the Raft logs: append-only files that all groups of a node share. It knows nothing of Raft: a group has
-//! entries with consecutive indexes, and small metadata.
+//! The store of the Raft logs: append-only files that all groups of a node share. It knows nothing of openraft: a group
+//! has entries with consecutive indexes, and small metadata, each a [`record`]. One thread writes what waits in the [`queue`].
 //!
 //! Each write is one frame ([`frame`]) at the end of the newest segment, and is on disk when it returns. [`index`] keeps the
 //! metadata and the location of each entry in memory. Every segment begins with all metadata, so it can be deleted once it
@@ -7,13 +7,16 @@
 //! bounded, whichever group lags.
 
 mod change;
+pub(crate) mod damage;
 mod frame;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod index;
 mod opening;
 mod preallocator;
+pub(crate) mod queue;
 mod reader;
+pub(crate) mod record;
 mod segment;
 mod writer;
 

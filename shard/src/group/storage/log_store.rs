@@ -20,15 +20,15 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::mpsc;
 
-use super::error::GroupError;
 use super::loaded_log::LoadedLog;
 use super::log_db::LogDb;
-use super::log_record::{RecordKind, encode_record};
-use super::log_writer::{Job, WriteOperation};
-use super::proposal_trace::ProposalTrace;
-use super::types::{Config, Entry, LogId, Vote};
-use super::wire;
+use crate::group::error::GroupError;
+use crate::group::proposal_trace::ProposalTrace;
+use crate::group::types::{Config, Entry, LogId, Vote};
+use crate::group::wire;
 use crate::log::Change;
+use crate::log::queue::{Job, OnDone, WriteOperation};
+use crate::log::record::{RecordKind, encode_record};
 
 /// Most bytes of entries that a group keeps in memory, besides those that wait for the writer.
 const MAX_CACHED_BYTES: usize = 32 << 20;
@@ -37,10 +37,10 @@ const READ_BYTES: usize = 1 << 20;
 
 /// One group's log, for openraft to write and read. Clones share it.
 #[derive(Clone)]
-pub(super) struct LogStore {
+pub(in crate::group) struct LogStore {
     db: Arc<LogDb>,
     group: GroupId,
-    pub(super) log: Arc<Mutex<LoadedLog>>,
+    pub(in crate::group) log: Arc<Mutex<LoadedLog>>,
     /// Number of the last operation that the store's files contain.
     written: Arc<AtomicU64>,
 }
@@ -51,12 +51,12 @@ fn closed<E>(_: E) -> io::Error {
 
 impl LogStore {
     /// Opens the log of `group`. Call this once per group: only clones of the result share its memory. Blocks.
-    pub(super) fn open(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
+    pub(in crate::group) fn open(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
         Ok(Self::new(db, group, LoadedLog::load(db, group)?))
     }
 
     /// Opens what is left of a damaged log, only to erase it.
-    pub(super) fn damaged_log(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
+    pub(in crate::group) fn damaged_log(db: &Arc<LogDb>, group: GroupId) -> Result<Self, GroupError> {
         Ok(Self::new(db, group, LoadedLog::load_damaged(db, group)?))
     }
 
@@ -76,32 +76,31 @@ impl LogStore {
         self.db.jobs.reserve().await.map_err(closed)
     }
 
-    fn operation(&self, number: u64, changes: Vec<Change>, done: IOFlushed<Config>) -> WriteOperation {
-        WriteOperation {
-            changes,
-            written: (self.written.clone(), number),
-            done,
-            queued: Instant::now(),
-            traces: Vec::new(),
-        }
+    fn job(&self, number: u64, changes: Vec<Change>, callback: IOFlushed<Config>, traces: Vec<ProposalTrace>) -> Job {
+        let queued = Instant::now();
+        let done: OnDone = Box::new(move |flush, result| {
+            traces.iter().for_each(|trace| trace.flushed(queued, flush));
+            callback.io_completed(result);
+        });
+        Job::Write(WriteOperation { changes, written: (self.written.clone(), number), done })
     }
 
     /// Queues an operation, and waits until it is on disk.
     async fn write(&self, permit: mpsc::Permit<'_, Job>, number: u64, changes: Vec<Change>) -> io::Result<()> {
         let (sender, done) = Config::oneshot::<io::Result<()>>();
-        permit.send(Job::Write(self.operation(number, changes, IOFlushed::signal(sender))));
+        permit.send(self.job(number, changes, IOFlushed::signal(sender), Vec::new()));
         done.await.map_err(closed)?
     }
 
     /// Whether this replica may vote for a candidate whose last log id is `last`. With the erased log it would have refused
     /// a candidate that lacks entries of it (Ongaro, "Consensus: bridging theory and practice", 3.6.1).
-    pub(super) fn may_vote_for(&self, last: Option<LogId>) -> bool {
+    pub(in crate::group) fn may_vote_for(&self, last: Option<LogId>) -> bool {
         let log = self.log.lock();
         log.last.max(last) >= log.erased
     }
 
     /// Removes everything but the vote, durably. No replica may use the log meanwhile.
-    pub(super) async fn erase(&self) -> io::Result<()> {
+    pub(in crate::group) async fn erase(&self) -> io::Result<()> {
         let permit = self.permit().await?;
         let (number, erased) = {
             let mut log = self.log.lock();
@@ -260,7 +259,7 @@ impl RaftLogStorage<Config> for LogStore {
             log.cache.evict(self.written.load(Ordering::Acquire), MAX_CACHED_BYTES);
             number
         };
-        permit.send(Job::Write(WriteOperation { traces, ..self.operation(number, changes, callback) }));
+        permit.send(self.job(number, changes, callback, traces));
         Ok(())
     }
 
@@ -278,7 +277,7 @@ impl RaftLogStorage<Config> for LogStore {
             (log.next_operation(), keep)
         };
         let changes = vec![Change::Truncate { group: self.group, from: keep }];
-        permit.send(Job::Write(self.operation(number, changes, IOFlushed::noop())));
+        permit.send(self.job(number, changes, IOFlushed::noop(), Vec::new()));
         Ok(())
     }
 
@@ -298,7 +297,7 @@ impl RaftLogStorage<Config> for LogStore {
         };
         let removed = Change::Purge { group: self.group, to: upto.index + 1 };
         let changes = vec![removed, self.metadata_change(RecordKind::Purged, Some(wire::log_id(upto)))];
-        permit.send(Job::Write(self.operation(number, changes, IOFlushed::noop())));
+        permit.send(self.job(number, changes, IOFlushed::noop(), Vec::new()));
         Ok(())
     }
 }

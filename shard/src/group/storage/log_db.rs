@@ -10,27 +10,27 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1 as proto;
 use tokio::sync::mpsc;
 
-use super::damage::{Damage, DamageRegistry};
-use super::error::GroupError;
-use super::log_record::{RecordKind, damaged, decode_record};
-use super::log_writer::{self, Job};
-use super::types::Entry;
-use super::wire;
 use crate::disk_space::DiskSpace;
+use crate::group::error::GroupError;
+use crate::group::types::Entry;
+use crate::group::wire;
+use crate::log::damage::{Damage, DamageRegistry};
+use crate::log::queue::{self, Job};
+use crate::log::record::{RecordKind, damaged, decode_record};
 use crate::log::{self, Opened, Reader, SEGMENT_BYTES};
 
 /// The store of all logs.
-pub(super) struct LogDb {
-    pub(super) jobs: mpsc::Sender<Job>,
-    pub(super) log: Reader,
-    pub(super) damage: DamageRegistry,
+pub(in crate::group) struct LogDb {
+    pub(in crate::group) jobs: mpsc::Sender<Job>,
+    pub(in crate::group) log: Reader,
+    pub(in crate::group) damage: DamageRegistry,
     /// Bytes of entries in memory, over all groups.
     pub(super) cached_bytes: Arc<AtomicUsize>,
 }
 
 impl LogDb {
     /// Opens or creates the store in `folder` and starts the writer. Blocks.
-    pub(super) fn open(folder: &Path, disk_space: DiskSpace) -> Result<Arc<Self>, GroupError> {
+    pub(in crate::group) fn open(folder: &Path, disk_space: DiskSpace) -> Result<Arc<Self>, GroupError> {
         let Opened { writer, reader: log, suspects } = log::open(folder, SEGMENT_BYTES, disk_space)?;
         let damage = DamageRegistry::default();
         for (group, index) in suspects {
@@ -41,35 +41,41 @@ impl LogDb {
                 damage.note(group, found);
             }
         }
-        let (jobs, queue) = mpsc::channel(log_writer::QUEUE_LENGTH);
-        let thread = std::thread::Builder::new().name("raft-log".into()).spawn(move || log_writer::run(queue, writer));
+        let (jobs, waiting) = mpsc::channel(queue::QUEUE_LENGTH);
+        let thread = std::thread::Builder::new().name("raft-log".into()).spawn(move || queue::run(waiting, writer));
         thread.map_err(|e| GroupError::new(Reason::Internal, format!("cannot start the log's writer: {e}")))?;
         Ok(Arc::new(Self { jobs, log, damage, cached_bytes: Arc::default() }))
     }
 
     /// Writes what waits, and closes the store. Later operations fail.
-    pub(super) async fn close(&self) {
+    pub(in crate::group) async fn close(&self) {
         // An error means that the writer has already ended.
         let _ = self.jobs.send(Job::Stop).await;
         self.jobs.closed().await;
     }
 
     /// An entry and its size in bytes. Blocks.
-    pub(super) fn entry(&self, group: GroupId, index: u64) -> Result<(Entry, usize), GroupError> {
+    pub(in crate::group) fn entry(&self, group: GroupId, index: u64) -> Result<(Entry, usize), GroupError> {
         let record = self.log.entry(group, index)?;
         let record = record.ok_or_else(|| damaged(group, RecordKind::Entry, index, "it is missing"))?;
         Ok((read_entry(group, index, &record)?, record.len()))
     }
 
     /// Notes that `error` damages the copy of `group`, if it does.
-    pub(super) fn note_damage(&self, group: GroupId, error: &GroupError) {
+    pub(in crate::group) fn note_damage(&self, group: GroupId, error: &GroupError) {
         if let GroupError::Damaged(found) = error {
             self.damage.note(group, found.clone());
         }
     }
 
     /// Reads stored entries of `from..end`: up to about `budget` bytes, but at least one. Also returns their size. Blocks.
-    pub(super) fn read(&self, group: GroupId, from: u64, end: u64, budget: usize) -> io::Result<(Vec<Entry>, usize)> {
+    pub(in crate::group) fn read(
+        &self,
+        group: GroupId,
+        from: u64,
+        end: u64,
+        budget: usize,
+    ) -> io::Result<(Vec<Entry>, usize)> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for index in from..end {
             let entry = self.entry(group, index).inspect_err(|error| self.note_damage(group, error));

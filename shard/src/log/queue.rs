@@ -5,17 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use openraft::storage::IOFlushed;
 use tokio::sync::mpsc;
 
-use super::proposal_trace::{Flushed, ProposalTrace};
-use super::types::Config;
 use crate::broken;
 use crate::log::{Change, Writer};
 use crate::metrics::{FSYNC_ENTRIES, FSYNC_SECONDS};
 
 /// Operations that may wait for the writer. When the queue is full, appending waits.
-pub(super) const QUEUE_LENGTH: usize = 4096;
+pub(crate) const QUEUE_LENGTH: usize = 4096;
 /// A batch ends at this many operations or bytes.
 const BATCH_OPS: usize = 4096;
 const BATCH_BYTES: usize = 4 << 20;
@@ -23,20 +20,27 @@ const BATCH_BYTES: usize = 4 << 20;
 const BROKEN_WRITE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// One change of one group's log.
-pub(super) struct WriteOperation {
-    pub(super) changes: Vec<Change>,
+pub(crate) struct WriteOperation {
+    pub(crate) changes: Vec<Change>,
     /// Raised to the number once the log's files contain the change.
-    pub(super) written: (Arc<AtomicU64>, u64),
-    /// Is notified when the operation is done.
-    pub(super) done: IOFlushed<Config>,
-    /// When it was queued.
-    pub(super) queued: Instant,
-    /// Recorded traces of its entries.
-    pub(super) traces: Vec<ProposalTrace>,
+    pub(crate) written: (Arc<AtomicU64>, u64),
+    pub(crate) done: OnDone,
+}
+
+/// Is called on the writer's thread once an operation is on disk, or has failed.
+pub(crate) type OnDone = Box<dyn FnOnce(Flushed, io::Result<()>) + Send>;
+
+/// One flush of the log.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Flushed {
+    pub(crate) begun: Instant,
+    pub(crate) done: Instant,
+    /// Entries that the flush made durable.
+    pub(crate) entries: usize,
 }
 
 /// A job for the writer.
-pub(super) enum Job {
+pub(crate) enum Job {
     Write(WriteOperation),
     /// Write what waits, and end the thread.
     Stop,
@@ -44,13 +48,14 @@ pub(super) enum Job {
 
 /// Runs until it is stopped or the last sender is gone. The last parameter is dropped first, so the log is closed once
 /// the queue is.
-pub(super) fn run(mut queue: mpsc::Receiver<Job>, mut log: Writer) {
+pub(crate) fn run(mut queue: mpsc::Receiver<Job>, mut log: Writer) {
     let (mut ops, mut stopping) = (Vec::new(), false);
     let mut written = Instant::now();
     while !stopping && let Some(job) = queue.blocking_recv() {
         stopping = fill_batch(job, &mut queue, &mut ops);
         if broken::skips_fsync() && !stopping && written.elapsed() < BROKEN_WRITE_INTERVAL {
-            ops.iter_mut().for_each(|op| std::mem::replace(&mut op.done, IOFlushed::noop()).io_completed(Ok(())));
+            let flush = Flushed { begun: Instant::now(), done: Instant::now(), entries: 0 };
+            ops.iter_mut().for_each(|op| std::mem::replace(&mut op.done, Box::new(|_, _| ()))(flush, Ok(())));
             continue;
         }
         if write(&mut log, std::mem::take(&mut ops))
@@ -76,11 +81,10 @@ fn write(log: &mut Writer, mut ops: Vec<WriteOperation>) -> bool {
         FSYNC_ENTRIES.observe(entries as f64);
     }
     for op in ops {
-        op.traces.iter().for_each(|trace| trace.flushed(op.queued, flush));
         if failure.is_none() {
             op.written.0.fetch_max(op.written.1, Ordering::Release);
         }
-        op.done.io_completed(failure.clone().map_or(Ok(()), |reason| Err(io::Error::other(reason))));
+        (op.done)(flush, failure.clone().map_or(Ok(()), |reason| Err(io::Error::other(reason))));
     }
     failure.is_none()
 }
@@ -118,9 +122,7 @@ mod tests {
             let operation = WriteOperation {
                 changes: vec![Change::Entry { group, index, value: vec![7; 2500] }],
                 written: Default::default(),
-                done: IOFlushed::noop(),
-                queued: Instant::now(),
-                traces: Vec::new(),
+                done: Box::new(|_, _| ()),
             };
             assert!(jobs.try_send(Job::Write(operation)).is_ok());
         }

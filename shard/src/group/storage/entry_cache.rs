@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::types::Entry;
+use crate::group::types::Entry;
 
 /// Most bytes of entries that all groups together keep in memory, besides those that wait for the writer.
 const MAX_BYTES_OF_ALL: usize = 256 << 20;
@@ -18,25 +18,25 @@ struct CachedEntry {
 
 /// Consecutive entries up to the log's last. The store has all entries before them.
 #[derive(Default)]
-pub(super) struct EntryCache {
+pub(in crate::group) struct EntryCache {
     entries: VecDeque<CachedEntry>,
-    pub(super) bytes: usize,
+    pub(in crate::group) bytes: usize,
     /// Bytes of the entries of all groups.
     all_bytes: Arc<AtomicUsize>,
 }
 
 impl EntryCache {
-    pub(super) fn new(all_bytes: Arc<AtomicUsize>) -> Self {
+    pub(in crate::group) fn new(all_bytes: Arc<AtomicUsize>) -> Self {
         Self { entries: VecDeque::new(), bytes: 0, all_bytes }
     }
 
     /// Index of the first entry in memory.
-    pub(super) fn first(&self) -> Option<u64> {
+    pub(in crate::group) fn first(&self) -> Option<u64> {
         self.entries.front().map(|k| k.entry.log_id.index)
     }
 
     /// Adds the entry that follows the last one.
-    pub(super) fn push(&mut self, entry: Entry, bytes: usize, operation: u64) {
+    pub(in crate::group) fn push(&mut self, entry: Entry, bytes: usize, operation: u64) {
         debug_assert!(self.entries.back().is_none_or(|k| k.entry.log_id.index + 1 == entry.log_id.index));
         self.bytes += bytes;
         self.all_bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -44,7 +44,7 @@ impl EntryCache {
     }
 
     /// Entries of `from..end`: about `budget` bytes, but at least one. Empty if `from` is not in memory.
-    pub(super) fn read(&self, from: u64, end: u64, budget: usize) -> Vec<Entry> {
+    pub(in crate::group) fn read(&self, from: u64, end: u64, budget: usize) -> Vec<Entry> {
         let Some(skip) = self.first().and_then(|first| from.checked_sub(first)) else { return Vec::new() };
         let mut bytes = 0;
         let fitting = self.entries.iter().skip(skip as usize).take(end.saturating_sub(from) as usize);
@@ -74,7 +74,7 @@ impl EntryCache {
     }
 
     /// Drops entries from index `keep` on.
-    pub(super) fn truncate(&mut self, keep: u64) {
+    pub(in crate::group) fn truncate(&mut self, keep: u64) {
         while let Some(last) = self.entries.pop_back_if(|last| last.entry.log_id.index >= keep) {
             self.removed(last.bytes);
         }

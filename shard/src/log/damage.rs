@@ -18,10 +18,10 @@ pub struct Damage {
 
 /// The first damage of each group. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct DamageRegistry(pub(super) Arc<Mutex<BTreeMap<GroupId, Damage>>>);
+pub(crate) struct DamageRegistry(pub(crate) Arc<Mutex<BTreeMap<GroupId, Damage>>>);
 
 impl DamageRegistry {
-    pub(super) fn note(&self, group: GroupId, damage: Damage) {
+    pub(crate) fn note(&self, group: GroupId, damage: Damage) {
         self.0.lock().entry(group).or_insert_with(|| {
             tracing::error!(group, damage.reason, "a replica of this node is damaged");
             damage

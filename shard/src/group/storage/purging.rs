@@ -14,10 +14,10 @@ use openraft::LogIdOptionExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
-use super::state_machine::StateMachine;
-use super::timings::RaftTimings;
-use super::types::Raft;
 use crate::disk_space::DiskSpace;
+use crate::group::state_machine::StateMachine;
+use crate::group::timings::RaftTimings;
+use crate::group::types::Raft;
 use crate::log::Reader;
 use crate::runtime::blocking;
 
@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Snapshot transfers from one replica. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SnapshotTransfers(Arc<Mutex<TransferState>>);
+pub(in crate::group) struct SnapshotTransfers(Arc<Mutex<TransferState>>);
 
 #[derive(Debug, Default)]
 struct TransferState {
@@ -43,7 +43,7 @@ struct TransferState {
 
 impl SnapshotTransfers {
     /// Starts a transfer, which ends when the result is dropped.
-    pub(super) fn begin(&self) -> TransferGuard {
+    pub(in crate::group) fn begin(&self) -> TransferGuard {
         self.0.lock().running += 1;
         TransferGuard(self.clone())
     }
@@ -57,7 +57,7 @@ impl SnapshotTransfers {
 }
 
 /// A running transfer.
-pub(super) struct TransferGuard(SnapshotTransfers);
+pub(in crate::group) struct TransferGuard(SnapshotTransfers);
 
 impl Drop for TransferGuard {
     fn drop(&mut self) {
@@ -114,7 +114,7 @@ fn retention(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimin
 }
 
 /// Purges the log of one replica whenever it is due, until the replica ends.
-pub(super) async fn purge_log(
+pub(in crate::group) async fn purge_log(
     group: GroupId,
     raft: Raft,
     state: Arc<dyn StateMachine>,

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use super::*;
 use crate::disk_space::DiskSpace;
-use crate::group::damage::DamageRegistry;
 use crate::group::lease::Lease;
 use crate::group::state_machine_adapter::StateMachineAdapter;
 use crate::group::tests::memory_state::MemoryState;
 use crate::group::timings::RaftTimings;
 use crate::group::types::{Command, Leader};
+use crate::log::damage::DamageRegistry;
 use bytes::Bytes;
 use openraft::StorageError;
 use openraft::storage::RaftLogStorageExt;

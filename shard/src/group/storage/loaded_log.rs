@@ -4,29 +4,29 @@ use omma_common::ids::GroupId;
 use openraft::LogIdOptionExt;
 use prost::Message;
 
-use super::damage::Damage;
 use super::entry_cache::EntryCache;
-use super::error::GroupError;
 use super::log_db::LogDb;
-use super::log_record::{RecordKind, damaged, decode_record};
-use super::types::{LogId, Vote};
-use super::wire;
+use crate::group::error::GroupError;
+use crate::group::types::{LogId, Vote};
+use crate::group::wire;
+use crate::log::damage::Damage;
+use crate::log::record::{RecordKind, damaged, decode_record};
 
 /// One group's log as it will be once all queued operations are done.
 #[derive(Default)]
-pub(super) struct LoadedLog {
-    pub(super) vote: Option<Vote>,
-    pub(super) committed: Option<LogId>,
+pub(in crate::group) struct LoadedLog {
+    pub(in crate::group) vote: Option<Vote>,
+    pub(in crate::group) committed: Option<LogId>,
     /// The value of `committed` in the store.
     pub(super) committed_stored: Option<LogId>,
     /// Id of the last purged entry.
-    pub(super) purged: Option<LogId>,
+    pub(in crate::group) purged: Option<LogId>,
     /// Id of the last entry of an earlier log that was erased here.
     pub(super) erased: Option<LogId>,
     /// Index of the first entry, if there is one.
-    pub(super) first: u64,
+    pub(in crate::group) first: u64,
     /// Id of the last entry, or `purged` if there is none.
-    pub(super) last: Option<LogId>,
+    pub(in crate::group) last: Option<LogId>,
     pub(super) cache: EntryCache,
     /// Number of the last queued operation.
     last_operation: u64,
@@ -36,7 +36,7 @@ pub(super) struct LoadedLog {
 
 impl LoadedLog {
     /// Loads the log of `group`. Blocks.
-    pub(super) fn load(db: &LogDb, group: GroupId) -> Result<Self, GroupError> {
+    pub(in crate::group) fn load(db: &LogDb, group: GroupId) -> Result<Self, GroupError> {
         if db.jobs.is_closed() {
             return Err(GroupError::stopped(group));
         }
@@ -68,7 +68,7 @@ impl LoadedLog {
     }
 
     /// Index after the last entry.
-    pub(super) fn end(&self) -> u64 {
+    pub(in crate::group) fn end(&self) -> u64 {
         self.last.next_index().max(self.first)
     }
 

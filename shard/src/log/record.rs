@@ -18,7 +18,7 @@ const HEADER_BYTES: usize = 5;
 /// The kind of a record. The discriminant is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum RecordKind {
+pub(crate) enum RecordKind {
     Vote = 0,
     /// Id of the last purged entry.
     Purged = 1,
@@ -28,7 +28,7 @@ pub(super) enum RecordKind {
     Erased = 4,
 }
 
-pub(super) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl Display) -> Damage {
+pub(crate) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl Display) -> Damage {
     let what = match kind {
         RecordKind::Vote => "vote",
         RecordKind::Purged => "purged log id",
@@ -41,7 +41,7 @@ pub(super) fn damaged(group: GroupId, kind: RecordKind, index: u64, reason: impl
 }
 
 /// Encodes `message` as the record of `group`, `kind` and `index`.
-pub(super) fn encode_record(group: GroupId, kind: RecordKind, index: u64, message: &impl Message) -> Vec<u8> {
+pub(crate) fn encode_record(group: GroupId, kind: RecordKind, index: u64, message: &impl Message) -> Vec<u8> {
     let mut record = Vec::with_capacity(HEADER_BYTES + message.encoded_len());
     record.push(FORMAT);
     record.extend_from_slice(&[0; 4]);
@@ -53,7 +53,7 @@ pub(super) fn encode_record(group: GroupId, kind: RecordKind, index: u64, messag
 }
 
 /// Decodes the message in `record`, which was stored under `group`, `kind` and `index`.
-pub(super) fn decode_record<M: Message + Default>(
+pub(crate) fn decode_record<M: Message + Default>(
     group: GroupId,
     kind: RecordKind,
     index: u64,
