@@ -13,6 +13,7 @@ use crate::disk_space::DiskSpace;
 use crate::group::RaftTimings;
 use crate::images::{ImagesConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, MemoryShares};
+use crate::runtime::cores;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
 use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, Precision};
 
@@ -242,10 +243,6 @@ impl ShardArgs {
             flags: self,
         }
     }
-}
-
-pub(crate) fn cores() -> usize {
-    std::thread::available_parallelism().map_or(2, usize::from)
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@ use std::io;
 
 use tokio::runtime::{Builder, Runtime};
 
-use crate::config::cores;
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(2, usize::from)
+}
 
 /// A runtime with one worker for every two cores. Its tasks only pass messages: decoding, inference, searches, graphs and
 /// logs have threads of their own. More workers would wake each other for tasks that are already taken.

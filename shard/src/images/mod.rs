@@ -28,6 +28,7 @@ pub use read::ranking::ImageQuery;
 pub use read::recall;
 pub use read::record_cache::RecordCache;
 pub use state::{ImageState, StateStats};
+pub(crate) use transfer::move_steps;
 pub use transfer::slots;
 
 #[cfg(test)]

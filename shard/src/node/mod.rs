@@ -17,7 +17,7 @@ mod rejoin;
 mod repair;
 mod replica_safety;
 mod retry_window;
-pub(crate) mod slots;
+mod slots;
 mod stores;
 
 use std::collections::{BTreeMap, HashMap};
@@ -39,12 +39,13 @@ use local_replicas::LocalReplicas;
 use recall::RecallSampler;
 use stores::Stores;
 
-use crate::config::{ShardConfig, cores};
+use crate::config::ShardConfig;
 use crate::group::state_machine::StateError;
 use crate::group::{AddressBook, GroupError, GroupHost, Replica};
 use crate::images::{ImageState, Preloads};
 use crate::metadata::MetadataStateMachine;
 pub(crate) use crate::runtime::blocking;
+use crate::runtime::cores;
 use crate::store::{Store, StoreError};
 use omma_encoder::Encoder;
 

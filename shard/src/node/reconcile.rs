@@ -9,9 +9,9 @@ use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1::{Group, Metadata};
 
 use super::{Node, NodeError};
-use crate::config::cores;
 use crate::group::state_machine::StateError;
 use crate::metadata::is_placed_on;
+use crate::runtime::cores;
 
 /// Failed steps are tried again after this time.
 const TICK: Duration = Duration::from_millis(500);

@@ -23,9 +23,9 @@ use super::WITH_EMBEDDING;
 use super::simulation::{DIMENSION, Replica, UID, vector};
 use crate::group::state_machine::StateMachine;
 use crate::images::apply::command::encode;
+use crate::images::move_steps::{MoveAction, MoveSide, next_action};
 use crate::images::read::ranking::ImageQuery;
 use crate::images::transfer::slots::{slot_ranges, slot_set};
-use crate::node::slots::{MoveAction, MoveSide, next_action};
 use group::Group;
 
 const IDS: u32 = 40;

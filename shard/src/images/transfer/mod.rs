@@ -2,6 +2,7 @@
 
 pub(super) mod backup_snapshot;
 mod export;
+pub(crate) mod move_steps;
 mod slot_moves;
 pub mod slots;
 pub(super) mod snapshot;
