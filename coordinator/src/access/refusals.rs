@@ -30,7 +30,8 @@ pub(crate) enum RefusalCost {
 }
 
 impl RefusalCost {
-    /// The cost of refusing a call before it was read: 1,024 a second are free.
+    /// The cost of refusing a call before it was read. Charged as 16 KiB, so 1,024 such refusals a second are not
+    /// delayed.
     pub(super) const UNREAD: Self = Self::Bytes(16 << 10);
 
     /// The cost of refusing a request of `bytes`.

@@ -13,7 +13,7 @@ use super::merge::EncodedQuery;
 /// Factor for the scores of images that are not preferred. Measured with names and colours of clothes
 /// (docs/quality.md): 0.3 to 0.6 are equally good. With higher values, more of the wanted things in other colours come
 /// before other things in this colour.
-const OTHERS: f32 = 0.6;
+const NON_PREFERRED_FACTOR: f32 = 0.6;
 
 /// The query, and if it has a preference, the same query for preferred images only.
 pub(super) fn with_preferred(query: EncodedQuery) -> Vec<EncodedQuery> {
@@ -26,7 +26,7 @@ pub(super) fn with_preferred(query: EncodedQuery) -> Vec<EncodedQuery> {
 
 /// The score of an image that is not preferred.
 pub(super) fn lowered(score: f32) -> f32 {
-    score - (1.0 - OTHERS) * score.abs()
+    score - (1.0 - NON_PREFERRED_FACTOR) * score.abs()
 }
 
 /// The hits of both searches of a group.

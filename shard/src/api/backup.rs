@@ -41,7 +41,7 @@ impl ShardApi {
         request: ImportRecordsRequest,
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
-        let (shard, target) = self.shard(request.target)?;
+        let (shard, target) = self.local_replica(request.target)?;
         self.node.check_can_store(&shard, target.collection_uid)?;
         if request.records.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));

@@ -54,7 +54,7 @@ impl ShardApi {
         request: DeleteMatchingRequest,
         deadline: Deadline,
     ) -> ApiResult<DeleteMatchingResponse> {
-        let (shard, target) = self.shard(request.target)?;
+        let (shard, target) = self.local_replica(request.target)?;
         shard.replica.check_leader()?;
         let filter = request.filter.filter(|f| f.condition.is_some()).ok_or_else(|| errors::missing("filter"))?;
         let min_time_left = deadline.left().saturating_sub(MAX_DELETE_TIME.min(deadline.left() / 2));

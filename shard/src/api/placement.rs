@@ -14,8 +14,8 @@ use super::{ApiResult, RpcResult, errors};
 use crate::group::Barrier;
 use crate::node::{LocalReplica, Node, blocking};
 
-fn shard(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
-    node.shard(group).ok_or_else(|| errors::unknown_group(group))
+fn local_replica(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
+    node.local_replica(group).ok_or_else(|| errors::unknown_group(group))
 }
 
 #[tonic::async_trait]
@@ -39,7 +39,7 @@ impl PlacementService for Node {
     async fn step_slots(&self, request: Request<StepSlotsRequest>) -> RpcResult<StepSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
         let StepSlotsRequest { group_id, step } = request.into_inner();
-        let (shard, step) = (shard(self, group_id)?, step.unwrap_or_default());
+        let (shard, step) = (local_replica(self, group_id)?, step.unwrap_or_default());
         if step.action() == SlotAction::Unspecified {
             shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {
@@ -56,7 +56,7 @@ impl PlacementService for Node {
     async fn export_slots(&self, request: Request<ExportSlotsRequest>) -> RpcResult<ExportSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
         let ExportSlotsRequest { group_id, move_id, cursor } = request.into_inner();
-        let shard = shard(self, group_id)?;
+        let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let read = blocking(move || shard.state.export(move_id, cursor.unwrap_or_default())).await;
         Ok(Response::new(read.map_err(ApiError::from)?))
@@ -65,7 +65,7 @@ impl PlacementService for Node {
     async fn import_slots(&self, request: Request<ImportSlotsRequest>) -> RpcResult<ImportSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
         let ImportSlotsRequest { group_id, collection_uid, batch } = request.into_inner();
-        let shard = shard(self, group_id)?;
+        let shard = local_replica(self, group_id)?;
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
         self.check_can_store(&shard, collection_uid)?;
         shard.propose("", collection_uid, Command::Import(batch), deadline).await?;
@@ -76,7 +76,7 @@ impl PlacementService for Node {
     async fn purge_slots(&self, request: Request<PurgeSlotsRequest>) -> RpcResult<PurgeSlotsResponse> {
         let deadline = Deadline::of(request.metadata());
         let PurgeSlotsRequest { group_id, move_id, collection_uid, key } = request.into_inner();
-        let shard = shard(self, group_id)?;
+        let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let state = shard.state.clone();
         let found = blocking(move || state.next_purge(move_id, collection_uid, key)).await;

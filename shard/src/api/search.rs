@@ -97,7 +97,7 @@ impl ShardApi {
         client: u64,
         deadline: Deadline,
     ) -> ApiResult<GroupRead> {
-        let (LocalReplica { replica, state }, target) = self.shard(target)?;
+        let (LocalReplica { replica, state }, target) = self.local_replica(target)?;
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
             if let Barrier::AtLeast(index) = &mut barrier {

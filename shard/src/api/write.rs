@@ -30,7 +30,7 @@ const MAX_CONCURRENT_PICTURES: usize = 32;
 
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
-        let (shard, target) = self.shard(request.target)?;
+        let (shard, target) = self.local_replica(request.target)?;
         self.node.check_can_store(&shard, target.collection_uid)?;
         if request.images.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("images", format!("must have at most {RECORDS_PER_COMMAND} entries")));
@@ -71,7 +71,7 @@ impl ShardApi {
         request: DeleteImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<DeleteImagesResponse> {
-        let (shard, target) = self.shard(request.target)?;
+        let (shard, target) = self.local_replica(request.target)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
         if !request.if_match.is_empty() {
             check_conditions_known(&self.node)?;
@@ -88,7 +88,7 @@ impl ShardApi {
         request: DropCollectionRequest,
         deadline: Deadline,
     ) -> ApiResult<DropCollectionResponse> {
-        let (shard, target) = self.shard(request.target)?;
+        let (shard, target) = self.local_replica(request.target)?;
         shard.propose("", target.collection_uid, Command::Drop(DropRecords {}), deadline).await?;
         Ok(DropCollectionResponse {})
     }

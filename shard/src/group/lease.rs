@@ -65,7 +65,7 @@ impl Lease {
     }
 
     /// Call this before members change.
-    pub(super) fn change_members(&self) {
+    pub(super) fn note_membership_change(&self) {
         self.members_changed.store(true, Ordering::SeqCst);
     }
 
@@ -197,7 +197,7 @@ mod tests {
         let alone = leading(&[1], 5, None);
         assert_eq!(lease.read_index(&alone, now), Some(40));
         assert_eq!(lease.read_index(&leading(&[2], 5, None), now), None);
-        lease.change_members();
+        lease.note_membership_change();
         assert_eq!(lease.read_index(&alone, now), None);
     }
 }

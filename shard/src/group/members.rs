@@ -51,7 +51,7 @@ impl Replica {
             return Err(self.refused(format!("node {node} has not caught up")));
         }
         let stays = voters.is_some_and(|voters| voters.contains(&metrics.id));
-        self.0.lease.change_members();
+        self.0.lease.note_membership_change();
         let (group, mut backoff) = (self.group(), Backoff::in_cluster());
         loop {
             if !stays {

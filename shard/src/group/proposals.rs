@@ -48,6 +48,15 @@ pub struct Proposed {
     pub outcome: Bytes,
 }
 
+/// How full a queue is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Usage {
+    /// Entries that wait or are in progress.
+    pub length: usize,
+    /// Length at which the queue refuses more.
+    pub limit: usize,
+}
+
 impl Replica {
     /// Proposes `command` and waits until this replica has applied it.
     ///
@@ -105,9 +114,9 @@ impl Replica {
         }
     }
 
-    /// Waiting proposals, and their limit.
-    pub fn proposals(&self) -> (usize, usize) {
-        (MAX_IN_FLIGHT - self.0.proposals.count_permits.available_permits(), MAX_IN_FLIGHT)
+    /// How full the queue of proposals is.
+    pub fn queue_usage(&self) -> Usage {
+        Usage { length: MAX_IN_FLIGHT - self.0.proposals.count_permits.available_permits(), limit: MAX_IN_FLIGHT }
     }
 }
 

@@ -25,7 +25,7 @@ impl Node {
             let digest = super::describe::digest_of(&metadata).into();
             return Some(vec![DigestMark { applied_index: metadata.version, digest }]);
         }
-        let shard = self.shard(group)?;
+        let shard = self.local_replica(group)?;
         Some(super::blocking(move || shard.state.digest_history()).await)
     }
 }

@@ -89,7 +89,7 @@ impl Node {
         let metadata = StateStats { digest: digest_of(&self.metadata.current()), ..StateStats::default() };
         let mut replicas = vec![self.replica_state(&self.metadata_replica.status(), metadata)];
         let mut collections = Vec::new();
-        for shard in self.shards() {
+        for shard in self.local_replicas() {
             let mut stats = shard.state.stats();
             let group_id = shard.replica.group();
             let stored = std::mem::take(&mut stats.collections).into_iter();

@@ -25,7 +25,7 @@ pub(super) async fn delete_expired(node: &Node) {
     loop {
         tokio::time::sleep(TICK).await;
         let expiring = expiring_collections(&node.metadata.current());
-        for shard in node.shards().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+        for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
             for (uid, attribute) in &expiring {
                 let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
                 let (group, expiry) = (shard.replica.group(), Expiry { attribute: attribute.clone(), until });

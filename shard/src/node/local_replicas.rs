@@ -88,7 +88,7 @@ impl LocalReplicas {
 impl Node {
     /// Opens this node's replica of a shard group, unless it is open. First removes what is left of an earlier copy.
     pub(super) async fn start_shard(&self, group: GroupId) -> Result<LocalReplica, NodeError> {
-        if let Some(shard) = self.shard(group) {
+        if let Some(shard) = self.local_replica(group) {
             return Ok(shard);
         }
         let free = match self.local_replicas.is_being_removed(group) {

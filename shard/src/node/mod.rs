@@ -192,12 +192,12 @@ impl Node {
     }
 
     /// This node's replica of a shard group.
-    pub(crate) fn shard(&self, group: GroupId) -> Option<LocalReplica> {
+    pub(crate) fn local_replica(&self, group: GroupId) -> Option<LocalReplica> {
         self.shards.read().get(&group).cloned()
     }
 
     /// All of this node's replicas of shard groups.
-    pub(crate) fn shards(&self) -> Vec<LocalReplica> {
+    pub(crate) fn local_replicas(&self) -> Vec<LocalReplica> {
         let mut all: Vec<LocalReplica> = self.shards.read().values().cloned().collect();
         all.sort_by_key(|s| s.replica.group());
         all
@@ -205,7 +205,7 @@ impl Node {
 
     /// The replica of the metadata group, then those of shard groups.
     fn replicas(&self) -> Vec<Replica> {
-        let shards = self.shards().into_iter().map(|shard| shard.replica);
+        let shards = self.local_replicas().into_iter().map(|shard| shard.replica);
         std::iter::once(self.metadata_replica.clone()).chain(shards).collect()
     }
 

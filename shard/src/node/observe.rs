@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Node {
     pub(crate) async fn observe(&self) -> ObserveNodeResponse {
-        let shards = self.shards();
+        let shards = self.local_replicas();
         let reports =
             std::iter::once(&self.metadata_replica).chain(shards.iter().map(|s| &s.replica)).map(observe_replica);
         let mut replicas = join_all(reports).await;

@@ -20,7 +20,7 @@ impl HealthSource for Node {
     fn startup_step(&self) -> Option<String> {
         let metadata = self.metadata.current();
         let assigned: Vec<_> = metadata.groups.iter().filter(|g| g.replicas.contains(&self.node_id)).collect();
-        let open = assigned.iter().filter(|g| self.shard(g.group_id).is_some()).count();
+        let open = assigned.iter().filter(|g| self.local_replica(g.group_id).is_some()).count();
         (open < assigned.len()).then(|| {
             let (images, entries) = (REPLAYED_IMAGES.get(), APPLIED_ENTRIES.get());
             format!("{open} of {} replicas open; read {images} images and {entries} log entries", assigned.len())
@@ -50,12 +50,16 @@ impl HealthSource for Node {
         for replica in &replicas {
             raft(out, replica, self.node_id);
         }
-        for LocalReplica { replica, state } in self.shards() {
+        for LocalReplica { replica, state } in self.local_replicas() {
             images(out, &replica.group().to_string(), &state);
         }
+        let proposals = replicas.iter().map(Replica::queue_usage);
         let queues = [
             ("encoder", self.encoder.occupancy()),
-            ("proposals", replicas.iter().map(Replica::proposals).fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1))),
+            (
+                "proposals",
+                proposals.fold((0, 0), |(length, limit), usage| (length + usage.length, limit + usage.limit)),
+            ),
             ("log", self.host.log_queue()),
             ("reads", self.reads.waiting()),
         ];

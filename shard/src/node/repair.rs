@@ -26,7 +26,7 @@ impl Node {
             return;
         }
         for group in damaged.keys() {
-            if let Some(shard) = self.shard(*group).filter(|s| s.replica.status().role == Role::Leader) {
+            if let Some(shard) = self.local_replica(*group).filter(|s| s.replica.status().role == Role::Leader) {
                 shard.replica.hand_over().await;
             }
         }

@@ -114,8 +114,8 @@ async fn proposals_stay_bounded_when_their_callers_give_up() {
     cluster.converged().await;
     let begun = Instant::now();
     // Raft has finished all proposals, so all of them can be replaced.
-    while replica.proposals() != (0, 1024) {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{:?} proposals wait", replica.proposals());
+    while replica.queue_usage() != (crate::group::Usage { length: 0, limit: 1024 }) {
+        assert!(begun.elapsed() < Duration::from_secs(20), "{:?} proposals wait", replica.queue_usage());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     cluster.end().await;
