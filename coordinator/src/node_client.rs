@@ -99,7 +99,7 @@ pub(crate) trait NodeRequest: Clone + Send + Sync {
     const KIND: CallKind;
 
     /// The shard group and the collection that the request is for, if it is for any.
-    fn target(&mut self) -> Option<&mut node::Target>;
+    fn header(&mut self) -> Option<&mut node::GroupRequestHeader>;
 
     fn send(
         request: tonic::Request<Self>,
@@ -107,16 +107,16 @@ pub(crate) trait NodeRequest: Clone + Send + Sync {
     ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
 }
 
-/// Implements [`NodeRequest`] for each line: the kind of the call, the RPC, and the request's field with its target.
+/// Implements [`NodeRequest`] for each line: the kind of the call, the RPC, and the request's field with its header.
 macro_rules! requests {
-    ($($client:ident { $($kind:ident $rpc:ident($request:ident $(. $target:ident)?) -> $response:ident;)* })*) => {
+    ($($client:ident { $($kind:ident $rpc:ident($request:ident $(. $header:ident)?) -> $response:ident;)* })*) => {
         $($(impl NodeRequest for node::$request {
             type Response = node::$response;
             const RPC: &str = stringify!($rpc);
             const KIND: CallKind = CallKind::$kind;
 
-            fn target(&mut self) -> Option<&mut node::Target> {
-                None $(.or(self.$target.as_mut()))?
+            fn header(&mut self) -> Option<&mut node::GroupRequestHeader> {
+                None $(.or(self.$header.as_mut()))?
             }
 
             async fn send(request: tonic::Request<Self>, to: Transport) -> Result<Self::Response, Status> {
@@ -131,17 +131,17 @@ macro_rules! requests {
 
 requests! {
     ShardServiceClient {
-        Write put_images(PutImagesRequest.target) -> PutImagesResponse;
-        Write delete_images(DeleteImagesRequest.target) -> DeleteImagesResponse;
-        Write delete_matching(DeleteMatchingRequest.target) -> DeleteMatchingResponse;
-        Write import_records(ImportRecordsRequest.target) -> ImportRecordsResponse;
-        Write drop_collection(DropCollectionRequest.target) -> DropCollectionResponse;
-        Lookup get_images(GetImagesRequest.target) -> GetImagesResponse;
-        Read search_group(SearchGroupRequest.target) -> SearchGroupResponse;
-        Read list_group(ListGroupRequest.target) -> ListGroupResponse;
-        Read count_group(CountGroupRequest.target) -> CountGroupResponse;
-        Read begin_group_backup(BeginGroupBackupRequest.target) -> BeginGroupBackupResponse;
-        Read read_group_backup(ReadGroupBackupRequest.target) -> ReadGroupBackupResponse;
+        Write put_images(PutImagesRequest.header) -> PutImagesResponse;
+        Write delete_images(DeleteImagesRequest.header) -> DeleteImagesResponse;
+        Write delete_matching(DeleteMatchingRequest.header) -> DeleteMatchingResponse;
+        Write import_records(ImportRecordsRequest.header) -> ImportRecordsResponse;
+        Write drop_collection(DropCollectionRequest.header) -> DropCollectionResponse;
+        Lookup get_images(GetImagesRequest.header) -> GetImagesResponse;
+        Read search_group(SearchGroupRequest.header) -> SearchGroupResponse;
+        Read list_group(ListGroupRequest.header) -> ListGroupResponse;
+        Read count_group(CountGroupRequest.header) -> CountGroupResponse;
+        Read begin_group_backup(BeginGroupBackupRequest.header) -> BeginGroupBackupResponse;
+        Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;
         Read encode_picture(EncodePictureRequest) -> EncodePictureResponse;
         Read encode_text(EncodeTextRequest) -> EncodeTextResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;

@@ -191,7 +191,7 @@ macro_rules! scatter_requests {
         $(impl ScatterRequest for $request {
             fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self {
                 Self {
-                    target: Some(reader.collection.target(group.group_id)),
+                    header: Some(reader.collection.header(group.group_id)),
                     slots: group.slots.clone(),
                     consistency: reader.freshness.consistency as i32,
                     min_applied_index: reader.freshness.min_applied_index(group.group_id),

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{
-    GetImagesRequest, GetMetadataRequest, Metadata, ObserveNodeRequest, ObserveNodeResponse, Target,
+    GetImagesRequest, GetMetadataRequest, GroupRequestHeader, Metadata, ObserveNodeRequest, ObserveNodeResponse,
 };
 use omma_proto::v1::{Consistency, GetClusterStatusResponse, NodeState, NodeStatus};
 
@@ -65,8 +65,8 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
             if !group.replicas.contains(&node_id) {
                 continue;
             }
-            let target = target(&metadata, collection, group_id)?;
-            let has = held_by(cluster, node, &target, ids).await?;
+            let header = header(&metadata, collection, group_id)?;
+            let has = held_by(cluster, node, &header, ids).await?;
             let gone = ids.iter().filter(|id| !has.contains(id.as_str()));
             lost.extend(gone.map(|id| format!("{id} (group {group_id}, shard node {node})")));
         }
@@ -82,12 +82,12 @@ fn grouped<'i>(metadata: &Metadata, ids: &'i [String]) -> Result<BTreeMap<u32, V
     Ok(groups)
 }
 
-fn target(metadata: &Metadata, collection: &str, group_id: u32) -> Result<Target> {
+fn header(metadata: &Metadata, collection: &str, group_id: u32) -> Result<GroupRequestHeader> {
     let entries = metadata.collections.iter().filter_map(|e| e.collection.as_ref());
     let by_name: HashMap<_, _> = entries.map(|c| (c.name.as_str(), c)).collect();
     let collection = by_name.get(collection).with_context(|| format!("no collection {collection} in the metadata"))?;
     let space = collection.vector_space.clone().unwrap_or_default();
-    Ok(Target {
+    Ok(GroupRequestHeader {
         group_id,
         collection_uid: collection.uid,
         dimension: space.dimension,
@@ -95,16 +95,21 @@ fn target(metadata: &Metadata, collection: &str, group_id: u32) -> Result<Target
         epoch: metadata.epoch,
         slots_index: 0,
         quantization: collection.quantization,
-        ..Target::default()
+        ..GroupRequestHeader::default()
     })
 }
 
-async fn held_by(cluster: &Cluster, node: usize, target: &Target, ids: &[&String]) -> Result<HashSet<String>> {
+async fn held_by(
+    cluster: &Cluster,
+    node: usize,
+    header: &GroupRequestHeader,
+    ids: &[&String],
+) -> Result<HashSet<String>> {
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     let mut has = HashSet::new();
     for batch in ids.chunks(BATCH) {
         let request = GetImagesRequest {
-            target: Some(target.clone()),
+            header: Some(header.clone()),
             ids: batch.iter().map(|&id| id.clone()).collect(),
             include_embedding: true,
             include_thumbnail: false,
@@ -115,7 +120,7 @@ async fn held_by(cluster: &Cluster, node: usize, target: &Target, ids: &[&String
         let answer = client.get_images(request).await.with_context(|| format!("asking shard node {node}"))?;
         for image in answer.into_inner().images {
             let numbers = image.embedding.map_or(0, |e| e.values.len());
-            ensure!(numbers == target.dimension as usize, "{} has an embedding of {numbers} numbers", image.id);
+            ensure!(numbers == header.dimension as usize, "{} has an embedding of {numbers} numbers", image.id);
             has.insert(image.id);
         }
     }

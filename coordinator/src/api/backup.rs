@@ -94,7 +94,7 @@ async fn begin_group_backup(
     collection: &Collection,
     group: GroupId,
 ) -> Result<pb::GroupBackup, ApiError> {
-    let request = node::BeginGroupBackupRequest { target: Some(collection.target(group)) };
+    let request = node::BeginGroupBackupRequest { header: Some(collection.header(group)) };
     let begun = call_leader(context.cluster(), group, context.deadline, request).await?;
     let node::BeginGroupBackupResponse { node_id, backup_id, applied_index, image_count } = begun;
     let backup_token = SnapshotToken { node: node_id, group, backup_id }.write();
@@ -118,8 +118,8 @@ pub(super) async fn read(
         ApiError::new(Reason::BackupExpired, "the node with this snapshot is gone: begin the backup of the group again")
     };
     let client = context.cluster().nodes.get(map.address(node).ok_or_else(gone)?)?;
-    let target = Some(collection.target(group));
-    let request = node::ReadGroupBackupRequest { target, backup_id, after_key };
+    let header = Some(collection.header(group));
+    let request = node::ReadGroupBackupRequest { header, backup_id, after_key };
     let page = client.call(context.deadline, map.for_attempt(&request)).await.map_err(|failed| failed.error)?;
     let last = page.records.last().map(|r| r.key.to_string());
     let next_page_token = if page.done { String::new() } else { last.unwrap_or_default() };
@@ -155,8 +155,8 @@ pub(super) async fn restore(
             by_group.entry(map.group_of(&record.id)).or_default().push(record.clone());
         }
         let writes = by_group.into_iter().map(|(group, records)| {
-            let (target, request_id) = (Some(collection.target(group)), request_id.clone());
-            call_leader(cluster, group, deadline, node::ImportRecordsRequest { target, records, request_id })
+            let (header, request_id) = (Some(collection.header(group)), request_id.clone());
+            call_leader(cluster, group, deadline, node::ImportRecordsRequest { header, records, request_id })
         });
         let written = try_join_all(writes).await;
         let moved = written.as_ref().is_err_and(|error| error.reason == Reason::SlotsMoved);

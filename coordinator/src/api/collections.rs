@@ -218,7 +218,7 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
         let map = cluster.fresh_map(deadline).await?;
         let new: Vec<GroupId> = map.groups.keys().copied().filter(|group| !told.contains(group)).collect();
         try_join_all(new.iter().map(|&group| async move {
-            let request = node::DropCollectionRequest { target: Some(collection.target(group)) };
+            let request = node::DropCollectionRequest { header: Some(collection.header(group)) };
             match call_leader(cluster, group, deadline, request).await {
                 // Dropped by an earlier call.
                 Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),

@@ -39,9 +39,9 @@ pub(super) async fn delete_images(
             by_group.entry(map.group_of(&id)).or_default().push(id);
         }
         let calls = by_group.iter().map(|(&group, ids)| {
-            let (target, request_id) = (Some(write.target(&collection, group)), write.request_id.clone());
+            let (header, request_id) = (Some(write.header(&collection, group)), write.request_id.clone());
             let if_match = ids.iter().filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone()))).collect();
-            let request = node::DeleteImagesRequest { target, ids: ids.clone(), request_id, if_match };
+            let request = node::DeleteImagesRequest { header, ids: ids.clone(), request_id, if_match };
             call_leader(cluster, group, deadline, request)
         });
         let answers = join_all(calls).await;

@@ -109,8 +109,8 @@ async fn delete_in_groups(
     let map = cluster.map().await?;
     let groups = map.groups.iter().filter(|(_, shard_group)| !shard_group.slots.is_empty());
     let calls = groups.map(|(&group, _)| async move {
-        let (target, client) = (Some(collection.target(group)), context.client.0);
-        let request = node::DeleteMatchingRequest { target, filter: Some(filter.clone()), client, dry_run };
+        let (header, client) = (Some(collection.header(group)), context.client.0);
+        let request = node::DeleteMatchingRequest { header, filter: Some(filter.clone()), client, dry_run };
         (group, call_leader(cluster, group, deadline, request).await)
     });
     let (mut deleted, mut session, mut failed) = (0, Session::default(), None::<ApiError>);

@@ -73,7 +73,7 @@ async fn images(reader: GroupReader<'_>, request: &pb::BatchGetImagesRequest) ->
         }
         let calls = by_group.into_iter().map(|(group, ids)| {
             let request = node::GetImagesRequest {
-                target: Some(collection.target(group)),
+                header: Some(collection.header(group)),
                 ids,
                 include_embedding: request.include_embedding,
                 include_thumbnail: request.include_thumbnail,

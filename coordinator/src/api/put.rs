@@ -67,7 +67,7 @@ pub(super) async fn put(
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
             let request = node::PutImagesRequest {
-                target: Some(write.target(collection, chunk.group)),
+                header: Some(write.header(collection, chunk.group)),
                 images: chunk.positions.iter().map(|position| images[*position].clone()).collect(),
                 request_id: part_id(&write.request_id, chunk.part),
                 client: context.client.0,

@@ -2,7 +2,7 @@
 
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{RequestIdentity, Target};
+use omma_proto::internal::v1::{GroupRequestHeader, RequestIdentity};
 use prost::Name;
 
 use super::validate;
@@ -31,9 +31,9 @@ impl WriteId {
         Ok(Self { request_id: request_id_or_new(request_id), scope })
     }
 
-    /// The target of the write's request to `group`.
-    pub(super) fn target(&self, collection: &Collection, group: GroupId) -> Target {
-        Target { request_scope: self.scope, ..collection.target(group) }
+    /// The header of the write's request to `group`.
+    pub(super) fn header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
+        GroupRequestHeader { request_scope: self.scope, ..collection.header(group) }
     }
 }
 

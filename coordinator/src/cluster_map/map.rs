@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOTS, slot_of};
-use omma_proto::internal::v1::{Group, Metadata, Node, SlotMove, SlotRange, Target};
+use omma_proto::internal::v1::{Group, GroupRequestHeader, Metadata, Node, SlotMove, SlotRange};
 use omma_proto::v1::{NodeState, VectorSpace};
 
 use crate::node_client::NodeRequest;
@@ -31,9 +31,9 @@ impl Collection {
         self.entry.vector_space.as_ref().map_or("", |s| s.id.as_str())
     }
 
-    /// The target of a request to `group`. Each attempt completes it: [`ClusterMap::for_attempt`].
-    pub(crate) fn target(&self, group: GroupId) -> Target {
-        Target {
+    /// The header of a request to `group`. Each attempt completes it: [`ClusterMap::for_attempt`].
+    pub(crate) fn header(&self, group: GroupId) -> GroupRequestHeader {
+        GroupRequestHeader {
             group_id: group,
             collection_uid: self.entry.uid,
             dimension: self.dimension() as u32,
@@ -42,7 +42,7 @@ impl Collection {
             cluster_id: self.cluster_id.clone(),
             without_thumbnails: self.entry.without_thumbnails,
             expiry_attribute: self.entry.expiry_attribute.clone(),
-            ..Target::default()
+            ..GroupRequestHeader::default()
         }
     }
 }
@@ -70,13 +70,13 @@ pub(crate) struct ClusterMap {
 }
 
 impl ClusterMap {
-    /// A copy of `request` for one attempt: its target says which map it was sent by, and when.
+    /// A copy of `request` for one attempt: its header says which map it was sent by, and when.
     pub(crate) fn for_attempt<R: NodeRequest>(&self, request: &R) -> R {
         let mut request = request.clone();
-        if let Some(target) = request.target() {
-            target.epoch = self.epoch;
-            target.now = (!target.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
-            target.slots_index = self.groups.get(&target.group_id).map_or(0, |group| group.slots_index);
+        if let Some(header) = request.header() {
+            header.epoch = self.epoch;
+            header.now = (!header.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
+            header.slots_index = self.groups.get(&header.group_id).map_or(0, |group| group.slots_index);
         }
         request
     }

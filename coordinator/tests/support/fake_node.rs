@@ -56,24 +56,28 @@ impl FakeNode {
         Err(error.with("leader_node_id", leader).with("leader_address", address).into())
     }
 
-    pub fn admit(&self, target: Option<&node::Target>, lead: bool) -> Result<node::Target, Status> {
-        let target = target.cloned().ok_or_else(|| Status::invalid_argument("target"))?;
+    pub fn admit(
+        &self,
+        header: Option<&node::GroupRequestHeader>,
+        lead: bool,
+    ) -> Result<node::GroupRequestHeader, Status> {
+        let header = header.cloned().ok_or_else(|| Status::invalid_argument("header"))?;
         if lead {
-            self.lead(target.group_id)?;
+            self.lead(header.group_id)?;
         }
         let state = self.state.lock();
-        if state.dead_groups.contains(&target.group_id) {
+        if state.dead_groups.contains(&header.group_id) {
             return Err(ApiError::new(Reason::GroupUnavailable, "no majority").into());
         }
-        if state.dropped.contains(&(target.group_id, target.collection_uid)) {
+        if state.dropped.contains(&(header.group_id, header.collection_uid)) {
             return Err(ApiError::new(Reason::CollectionNotFound, "dropped").into());
         }
-        Ok(target)
+        Ok(header)
     }
 
-    pub fn put(&self, target: &node::Target, request: &node::PutImagesRequest) -> node::PutImagesResponse {
+    pub fn put(&self, header: &node::GroupRequestHeader, request: &node::PutImagesRequest) -> node::PutImagesResponse {
         let mut state = self.state.lock();
-        let group = target.group_id;
+        let group = header.group_id;
         state.request_ids.push((group, request.request_id.clone()));
         let key = (group, request.request_id.clone());
         if let Some(results) = state.answers.get(&key) {
@@ -89,7 +93,7 @@ impl FakeNode {
             let result = match embedding {
                 None => pb::PutResult { error: Some(bad_picture().to_rpc_status()), ..Default::default() },
                 Some(v) => {
-                    let key = (target.collection_uid, image.id.clone());
+                    let key = (header.collection_uid, image.id.clone());
                     let old = records.insert(key, (v, image.attributes.clone()));
                     let effect = if old.is_some() { pb::PutEffect::Replaced } else { pb::PutEffect::Created };
                     pb::PutResult { effect: effect as i32, ..Default::default() }

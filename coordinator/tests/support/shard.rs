@@ -26,8 +26,8 @@ impl ShardService for FakeNode {
         self.control.in_flight.fetch_sub(1, Ordering::SeqCst);
         misbehaved?;
         let request = request.into_inner();
-        let target = self.admit(request.target.as_ref(), true)?;
-        let answer = self.put(&target, &request);
+        let header = self.admit(request.header.as_ref(), true)?;
+        let answer = self.put(&header, &request);
         if self.control.lose_next_answer.swap(false, Ordering::SeqCst) {
             return Err(Status::unknown("transport error: scripted"));
         }
@@ -40,12 +40,12 @@ impl ShardService for FakeNode {
     ) -> Result<Response<node::DeleteImagesResponse>, Status> {
         self.inject_faults().await?;
         let request = request.into_inner();
-        let target = self.admit(request.target.as_ref(), true)?;
+        let header = self.admit(request.header.as_ref(), true)?;
         let mut state = self.state.lock();
-        let records = state.records.entry(target.group_id).or_default();
-        let gone = request.ids.iter().filter(|id| records.remove(&(target.collection_uid, (*id).clone())).is_some());
+        let records = state.records.entry(header.group_id).or_default();
+        let gone = request.ids.iter().filter(|id| records.remove(&(header.collection_uid, (*id).clone())).is_some());
         let deleted_count = gone.count() as u32;
-        let applied = state.applied.entry(target.group_id).or_default();
+        let applied = state.applied.entry(header.group_id).or_default();
         *applied += 1;
         Ok(Response::new(node::DeleteImagesResponse { deleted_count, applied_index: *applied }))
     }
@@ -57,11 +57,11 @@ impl ShardService for FakeNode {
         self.inject_faults().await?;
         let request = request.into_inner();
         let lead = request.consistency == pb::Consistency::Linearizable as i32;
-        let target = self.admit(request.target.as_ref(), lead)?;
+        let header = self.admit(request.header.as_ref(), lead)?;
         let mut state = self.state.lock();
-        let records = state.records.entry(target.group_id).or_default();
+        let records = state.records.entry(header.group_id).or_default();
         let images = request.ids.iter().filter_map(|id| {
-            let (values, attributes) = records.get(&(target.collection_uid, id.clone()))?.clone();
+            let (values, attributes) = records.get(&(header.collection_uid, id.clone()))?.clone();
             let embedding = request.include_embedding.then_some(pb::Embedding { values });
             Some(pb::Image { id: id.clone(), attributes, embedding, ..Default::default() })
         });
@@ -76,18 +76,18 @@ impl ShardService for FakeNode {
         self.inject_faults().await?;
         let request = request.into_inner();
         let lead = request.consistency == pb::Consistency::Linearizable as i32;
-        let target = self.admit(request.target.as_ref(), lead)?;
+        let header = self.admit(request.header.as_ref(), lead)?;
         let mut state = self.state.lock();
-        let applied_index = state.applied.get(&target.group_id).copied().unwrap_or(0);
+        let applied_index = state.applied.get(&header.group_id).copied().unwrap_or(0);
         assert!(applied_index >= request.min_applied_index);
-        let owned = state.metadata.groups.iter().find(|g| g.group_id == target.group_id);
+        let owned = state.metadata.groups.iter().find(|g| g.group_id == header.group_id);
         if owned.is_none_or(|owned| owned.slots != request.slots) {
             return Err(ApiError::new(Reason::SlotsMoved, "by a newer map").into());
         }
-        let records = state.records.entry(target.group_id).or_default();
+        let records = state.records.entry(header.group_id).or_default();
         let search = |(query, k): (&bytes::Bytes, &u32)| {
             let query = vector::from_bytes(query).unwrap();
-            let of_collection = records.iter().filter(|((uid, _), _)| *uid == target.collection_uid);
+            let of_collection = records.iter().filter(|((uid, _), _)| *uid == header.collection_uid);
             let mut hits: Vec<_> = of_collection
                 .map(|((_, id), (v, attributes))| node::GroupHit {
                     id: id.clone(),
@@ -150,9 +150,9 @@ impl ShardService for FakeNode {
         &self,
         request: Request<node::DropCollectionRequest>,
     ) -> Result<Response<node::DropCollectionResponse>, Status> {
-        let target = self.admit(request.into_inner().target.as_ref(), true)?;
+        let header = self.admit(request.into_inner().header.as_ref(), true)?;
         let mut state = self.state.lock();
-        state.dropped.push((target.group_id, target.collection_uid));
+        state.dropped.push((header.group_id, header.collection_uid));
         if std::mem::take(&mut state.grows_on_drop) {
             let group_id = GROUPS + 1;
             let replicas = (1..=NODES).collect();
@@ -161,7 +161,7 @@ impl ShardService for FakeNode {
             state.metadata.version += 1;
             state.leaders.insert(group_id, (1, 1));
         }
-        state.records.entry(target.group_id).or_default().retain(|(uid, _), _| *uid != target.collection_uid);
+        state.records.entry(header.group_id).or_default().retain(|(uid, _), _| *uid != header.collection_uid);
         Ok(Response::new(node::DropCollectionResponse {}))
     }
 

@@ -947,7 +947,7 @@ pub struct StoredOutcome {
     /// Not 0 if this came with a move of slots: its position in the import at the log index.
     #[prost(uint32, tag = "7")]
     pub position: u32,
-    /// See Target.request_scope.
+    /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "8")]
     pub request_scope: u64,
 }
@@ -1393,7 +1393,7 @@ pub struct ImageCommand {
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    /// See Target.request_scope. 0 until the cluster has feature level 3.
+    /// See GroupRequestHeader.request_scope. 0 until the cluster has feature level 3.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
     #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
@@ -3862,7 +3862,7 @@ pub mod placement_service_server {
 }
 /// The group and collection of a request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Target {
+pub struct GroupRequestHeader {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
@@ -3897,20 +3897,20 @@ pub struct Target {
     #[prost(fixed64, tag = "12")]
     pub request_scope: u64,
 }
-impl ::prost::Name for Target {
-    const NAME: &'static str = "Target";
+impl ::prost::Name for GroupRequestHeader {
+    const NAME: &'static str = "GroupRequestHeader";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.Target".into()
+        "omma.internal.v1.GroupRequestHeader".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.Target".into()
+        "/omma.internal.v1.GroupRequestHeader".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PutImagesRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<super::super::v1::NewImage>,
     #[prost(string, tag = "3")]
@@ -3949,7 +3949,7 @@ impl ::prost::Name for PutImagesResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteImagesRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(string, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "3")]
@@ -3991,7 +3991,7 @@ impl ::prost::Name for DeleteImagesResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetImagesRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(string, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "3")]
@@ -4034,7 +4034,7 @@ impl ::prost::Name for GetImagesResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchGroupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     /// Unit-length embeddings, each as packed little-endian f32.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub queries: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
@@ -4234,7 +4234,7 @@ impl ::prost::Name for EncodeTextResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListGroupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(string, tag = "3")]
@@ -4309,7 +4309,7 @@ impl ::prost::Name for ListedImage {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CountGroupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(string, repeated, tag = "3")]
@@ -4355,7 +4355,7 @@ impl ::prost::Name for CountGroupResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteMatchingRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(fixed64, tag = "3")]
@@ -4396,7 +4396,7 @@ impl ::prost::Name for DeleteMatchingResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropCollectionRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
 }
 impl ::prost::Name for DropCollectionRequest {
     const NAME: &'static str = "DropCollectionRequest";
@@ -4504,7 +4504,7 @@ impl ::prost::Name for CollectionCount {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BeginGroupBackupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
 }
 impl ::prost::Name for BeginGroupBackupRequest {
     const NAME: &'static str = "BeginGroupBackupRequest";
@@ -4541,7 +4541,7 @@ impl ::prost::Name for BeginGroupBackupResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadGroupBackupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(uint64, tag = "2")]
     pub backup_id: u64,
     /// Only return records with greater keys.
@@ -4597,7 +4597,7 @@ impl ::prost::Name for BackupRecord {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportRecordsRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<PutRecord>,
     #[prost(string, tag = "3")]

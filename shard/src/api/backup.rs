@@ -20,8 +20,8 @@ impl ShardApi {
         request: BeginGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
-        let read = self.begin_read(request.target, Some(Barrier::Linearizable), 0, deadline).await?;
-        let taken = blocking(move || read.state.backup_snapshot(read.target.collection_uid).map_err(|e| read.error(e)));
+        let read = self.begin_read(request.header, Some(Barrier::Linearizable), 0, deadline).await?;
+        let taken = blocking(move || read.state.backup_snapshot(read.header.collection_uid).map_err(|e| read.error(e)));
         Ok(BeginGroupBackupResponse { node_id: self.node.node_id, ..taken.await? })
     }
 
@@ -31,8 +31,8 @@ impl ShardApi {
         request: ReadGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<ReadGroupBackupResponse> {
-        let read = self.begin_read(request.target, None, 0, deadline).await?;
-        let (backup, uid, after) = (request.backup_id, read.target.collection_uid, request.after_key);
+        let read = self.begin_read(request.header, None, 0, deadline).await?;
+        let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_key);
         blocking(move || read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))).await
     }
 
@@ -41,8 +41,8 @@ impl ShardApi {
         request: ImportRecordsRequest,
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
-        let (shard, target) = self.local_replica(request.target)?;
-        self.node.check_can_store(&shard, target.collection_uid)?;
+        let (shard, header) = self.local_replica(request.header)?;
+        self.node.check_can_store(&shard, header.collection_uid)?;
         if request.records.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
@@ -50,9 +50,9 @@ impl ShardApi {
         if put_micros == 0 {
             records.iter_mut().for_each(|record| record.create_micros = 0);
         }
-        let (dimension, quantization) = (target.dimension, target.quantization);
+        let (dimension, quantization) = (header.dimension, header.quantization);
         let command = Command::Put(PutRecords { dimension, records, quantization, put_micros, ..Default::default() });
-        let (_, applied_index) = shard.propose(&request.request_id, target.collection_uid, command, deadline).await?;
+        let (_, applied_index) = shard.propose(&request.request_id, header.collection_uid, command, deadline).await?;
         Ok(ImportRecordsResponse { applied_index })
     }
 }

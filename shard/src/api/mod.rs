@@ -148,15 +148,15 @@ shard_service! {
 
 impl ShardApi {
     /// This node's replica of the group that a request is for.
-    fn local_replica(&self, target: Option<Target>) -> ApiResult<(LocalReplica, Target)> {
-        let target = target.ok_or_else(|| errors::missing("target"))?;
-        check_cluster(&target.cluster_id, &self.node.metadata.current().cluster_id)?;
-        let shard = self.node.local_replica(target.group_id).ok_or_else(|| errors::unknown_group(target.group_id))?;
-        if self.node.host.is_damaged(target.group_id) {
+    fn local_replica(&self, header: Option<GroupRequestHeader>) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
+        let header = header.ok_or_else(|| errors::missing("header"))?;
+        check_cluster(&header.cluster_id, &self.node.metadata.current().cluster_id)?;
+        let shard = self.node.local_replica(header.group_id).ok_or_else(|| errors::unknown_group(header.group_id))?;
+        if self.node.host.is_damaged(header.group_id) {
             let why = "this replica is damaged and about to be built again";
-            return Err(GroupError::unavailable(target.group_id, why).into());
+            return Err(GroupError::unavailable(header.group_id, why).into());
         }
-        Ok((shard, target))
+        Ok((shard, header))
     }
 
     async fn status(&self, _: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {

@@ -31,7 +31,7 @@ use omma_encoder::{Flow, TextEmbedding};
 pub(super) struct GroupRead {
     pub(super) node: Arc<Node>,
     pub(super) state: ImageState,
-    pub(super) target: Target,
+    pub(super) header: GroupRequestHeader,
     pub(super) deadline: Deadline,
     applied_index: u64,
     /// Held until the work ends, even if the caller has given up before.
@@ -84,7 +84,7 @@ impl ShardApi {
             }
         }
         let barrier = barrier(request.consistency, request.min_applied_index);
-        let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
+        let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.search(request)).await
     }
 
@@ -92,20 +92,20 @@ impl ShardApi {
     /// `client`'s turn among the concurrent reads. Without a barrier, any state of the replica will do.
     pub(super) async fn begin_read(
         &self,
-        target: Option<Target>,
+        header: Option<GroupRequestHeader>,
         barrier: Option<Barrier>,
         client: u64,
         deadline: Deadline,
     ) -> ApiResult<GroupRead> {
-        let (LocalReplica { replica, state }, target) = self.local_replica(target)?;
+        let (LocalReplica { replica, state }, header) = self.local_replica(header)?;
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
             if let Barrier::AtLeast(index) = &mut barrier {
-                *index = target.slots_index.max(*index);
+                *index = header.slots_index.max(*index);
             }
-            let span = telemetry::child(|| tracing::debug_span!("read barrier", group = target.group_id));
+            let span = telemetry::child(|| tracing::debug_span!("read barrier", group = header.group_id));
             applied_index = replica.read_barrier(barrier, deadline).instrument(span).await?;
-            if applied_index < target.slots_index {
+            if applied_index < header.slots_index {
                 return Err(StateError::SlotsMoved.into());
             }
         }
@@ -115,13 +115,13 @@ impl ShardApi {
             REFUSED.with(&["reads"]).inc();
             return Err(ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later"));
         };
-        Ok(GroupRead { node: self.node.clone(), state, target, deadline, applied_index, _permit: permit })
+        Ok(GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit })
     }
 }
 
 impl GroupRead {
     fn search(&self, mut request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
-        let _span = telemetry::child(|| tracing::debug_span!("search", group = self.target.group_id)).entered();
+        let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
         let slots = Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty());
         let (mut hits, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
         for nth in 0..request.queries.len() {
@@ -135,9 +135,9 @@ impl GroupRead {
     /// Answers one of the queries.
     fn answer(&self, request: &mut SearchGroupRequest, nth: usize, slots: Option<&SlotSet>) -> ApiResult<GroupHits> {
         self.check_deadline()?;
-        let (uid, begun) = (self.target.collection_uid, Instant::now());
+        let (uid, begun) = (self.header.collection_uid, Instant::now());
         let mut embedding = vector::from_bytes(&request.queries[nth]).map_err(|e| ApiError::field("queries", e))?;
-        vector::normalise(&mut embedding, self.target.dimension as usize)
+        vector::normalise(&mut embedding, self.header.dimension as usize)
             .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
         let filter = request.filters.get_mut(nth).map(std::mem::take).filter(|filter| filter.condition.is_some());
         let filter = self.without_expired(filter);
@@ -166,7 +166,7 @@ impl GroupRead {
 
     /// `filter`, and not expired.
     pub(super) fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
-        self.state.without_expired(self.target.collection_uid, filter, Expiry::of(&self.target).as_ref())
+        self.state.without_expired(self.header.collection_uid, filter, Expiry::of(&self.header).as_ref())
     }
 
     /// Fails if the deadline has passed, so that abandoned work ends.
@@ -178,7 +178,7 @@ impl GroupRead {
     /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
     pub(super) fn error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(error, StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }));
-        if is_damage && self.node.note_read_damage(self.target.group_id, &error) {
+        if is_damage && self.node.note_read_damage(self.header.group_id, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
         }
         error.into()

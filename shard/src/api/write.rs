@@ -30,8 +30,8 @@ const MAX_CONCURRENT_PICTURES: usize = 32;
 
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
-        let (shard, target) = self.local_replica(request.target)?;
-        self.node.check_can_store(&shard, target.collection_uid)?;
+        let (shard, header) = self.local_replica(request.header)?;
+        self.node.check_can_store(&shard, header.collection_uid)?;
         if request.images.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("images", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
@@ -41,7 +41,7 @@ impl ShardApi {
         }
         let flow = Flow { client: request.client, urgent: false };
         let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
-        let builder = RecordBuilder { node: &self.node, state: &shard.state, target: &target, flow, deadline };
+        let builder = RecordBuilder { node: &self.node, state: &shard.state, header: &header, flow, deadline };
         let prepared = builder.records(request.images).await?;
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
@@ -50,10 +50,10 @@ impl ShardApi {
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
-                let (dimension, quantization) = (target.dimension, target.quantization);
-                let (put_micros, expiry_attribute) = (self.put_micros(), target.expiry_attribute.clone());
+                let (dimension, quantization) = (header.dimension, header.quantization);
+                let (put_micros, expiry_attribute) = (self.put_micros(), header.expiry_attribute.clone());
                 let put = PutRecords { dimension, records, quantization, put_micros, expiry_attribute };
-                shard.propose_command(self.command(&target, request.request_id, Command::Put(put)), deadline).await?
+                shard.propose_command(self.command(&header, request.request_id, Command::Put(put)), deadline).await?
             }
         };
         let mut effects = outcome.effects.into_iter();
@@ -71,7 +71,7 @@ impl ShardApi {
         request: DeleteImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<DeleteImagesResponse> {
-        let (shard, target) = self.local_replica(request.target)?;
+        let (shard, header) = self.local_replica(request.header)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
         if !request.if_match.is_empty() {
             check_conditions_known(&self.node)?;
@@ -79,7 +79,7 @@ impl ShardApi {
         let command =
             Command::Delete(DeleteRecords { ids: request.ids, keys: vec![], expected_etags: request.if_match });
         let (outcome, applied_index) =
-            shard.propose_command(self.command(&target, request.request_id, command), deadline).await?;
+            shard.propose_command(self.command(&header, request.request_id, command), deadline).await?;
         Ok(DeleteImagesResponse { deleted_count: outcome.deleted_count, applied_index })
     }
 
@@ -88,16 +88,16 @@ impl ShardApi {
         request: DropCollectionRequest,
         deadline: Deadline,
     ) -> ApiResult<DropCollectionResponse> {
-        let (shard, target) = self.local_replica(request.target)?;
-        shard.propose("", target.collection_uid, Command::Drop(DropRecords {}), deadline).await?;
+        let (shard, header) = self.local_replica(request.header)?;
+        shard.propose("", header.collection_uid, Command::Drop(DropRecords {}), deadline).await?;
         Ok(DropCollectionResponse {})
     }
 
     /// The command of a client's request.
-    fn command(&self, target: &Target, request_id: String, command: Command) -> ImageCommand {
+    fn command(&self, header: &GroupRequestHeader, request_id: String, command: Command) -> ImageCommand {
         let knows_scopes = self.node.metadata.current().feature_level >= REMEMBERED_REQUESTS;
-        let request_scope = if knows_scopes { target.request_scope } else { 0 };
-        ImageCommand { request_id, request_scope, collection_uid: target.collection_uid, command: Some(command) }
+        let request_scope = if knows_scopes { header.request_scope } else { 0 };
+        ImageCommand { request_id, request_scope, collection_uid: header.collection_uid, command: Some(command) }
     }
 
     /// The creation time of new images; 0 while some replicas may run a version that does not store it.
@@ -134,7 +134,7 @@ impl LocalReplica {
 struct RecordBuilder<'a> {
     node: &'a Node,
     state: &'a ImageState,
-    target: &'a Target,
+    header: &'a GroupRequestHeader,
     flow: Flow,
     deadline: Deadline,
 }
@@ -168,7 +168,7 @@ impl RecordBuilder<'_> {
         let (embedding, thumbnail, content_digest) = match content {
             Some(Content::Embedding(embedding)) => {
                 let mut values = embedding.values;
-                normalise(&mut values, self.target.dimension as usize)
+                normalise(&mut values, self.header.dimension as usize)
                     .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", e))?;
                 (values, Bytes::new(), Bytes::new())
             }
@@ -197,8 +197,8 @@ impl RecordBuilder<'_> {
 
     /// What the record stores of a picture. A picture that is already stored is encoded again only with `reencode`.
     async fn picture(&self, position: usize, id: &str, picture: Bytes, reencode: bool) -> ApiResult<StoredPicture> {
-        check_space(self.node, &self.target.vector_space_id)?;
-        let (state, uid, id, bytes) = (self.state.clone(), self.target.collection_uid, id.to_owned(), picture.clone());
+        check_space(self.node, &self.header.vector_space_id)?;
+        let (state, uid, id, bytes) = (self.state.clone(), self.header.collection_uid, id.to_owned(), picture.clone());
         let lookup = move || (blake3::hash(&bytes).as_bytes().to_vec(), state.stored(uid, &id));
         let (digest, stored) = blocking(lookup).await;
         match stored? {
@@ -207,7 +207,7 @@ impl RecordBuilder<'_> {
         }
         let mut backoff = Backoff::in_cluster();
         loop {
-            let thumbnail = !self.target.without_thumbnails;
+            let thumbnail = !self.header.without_thumbnails;
             let encoded = self.node.encoder.encode(picture.clone(), self.flow, self.deadline, thumbnail).await;
             match encoded.inspect_err(count_refusal) {
                 // While the encoder is full, only a request's first picture is refused. Later ones wait: otherwise finished

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{DropCollectionRequest, Metadata, RemoveCollection, Target};
+use omma_proto::internal::v1::{DropCollectionRequest, GroupRequestHeader, Metadata, RemoveCollection};
 use tonic::Status;
 
 use super::{Node, peers, placement};
@@ -38,7 +38,7 @@ pub(super) async fn finish_deletions(node: &Node) {
 
 async fn finish(node: &Node, metadata: &Metadata, uid: u64) -> Result<(), String> {
     for group in &metadata.groups {
-        let request = DropCollectionRequest { target: Some(target(metadata, group.group_id, uid)) };
+        let request = DropCollectionRequest { header: Some(header(metadata, group.group_id, uid)) };
         let mut dropped = Err(Status::not_found("it has no replicas"));
         // Asks each replica, because only the leader accepts the command.
         for peer in metadata.nodes.iter().filter(|n| group.replicas.contains(&n.node_id)) {
@@ -55,9 +55,9 @@ async fn finish(node: &Node, metadata: &Metadata, uid: u64) -> Result<(), String
 }
 
 /// Names the cluster: a replica's address may belong to another one by now, which uses the same numbers.
-fn target(metadata: &Metadata, group_id: GroupId, uid: u64) -> Target {
+fn header(metadata: &Metadata, group_id: GroupId, uid: u64) -> GroupRequestHeader {
     let (epoch, cluster_id) = (metadata.epoch, metadata.cluster_id.clone());
-    Target { group_id, collection_uid: uid, epoch, cluster_id, ..Target::default() }
+    GroupRequestHeader { group_id, collection_uid: uid, epoch, cluster_id, ..GroupRequestHeader::default() }
 }
 
 #[cfg(test)]
@@ -67,6 +67,6 @@ mod tests {
     #[test]
     fn only_replicas_of_this_cluster_drop_the_collection() {
         let metadata = Metadata { cluster_id: "ours".into(), ..Metadata::default() };
-        assert_eq!(target(&metadata, 1, 7).cluster_id, "ours", "an empty one would be accepted everywhere");
+        assert_eq!(header(&metadata, 1, 7).cluster_id, "ours", "an empty one would be accepted everywhere");
     }
 }

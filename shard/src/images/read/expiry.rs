@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use omma_proto::internal::v1::Target;
+use omma_proto::internal::v1::GroupRequestHeader;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::Upper;
@@ -25,9 +25,9 @@ pub struct Expiry {
 
 impl Expiry {
     /// The images that a read must omit; `None` if images of the collection do not expire.
-    pub fn of(target: &Target) -> Option<Self> {
-        let until = target.now.filter(|_| !target.expiry_attribute.is_empty())?;
-        Some(Self { attribute: target.expiry_attribute.clone(), until })
+    pub fn of(header: &GroupRequestHeader) -> Option<Self> {
+        let until = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
+        Some(Self { attribute: header.expiry_attribute.clone(), until })
     }
 
     /// A filter that expired images satisfy.
