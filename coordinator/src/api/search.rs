@@ -137,12 +137,8 @@ async fn ask_groups(
     let context =
         &reader.context.with_deadline(deadline.within(time_for_groups(deadline.left(), options.allow_partial)));
     let request = node::SearchGroupRequest {
-        queries: sent.iter().map(|q| q.embedding.clone()).collect(),
-        k: sent.iter().map(EncodedQuery::group_k).collect(),
+        queries: sent.iter().map(EncodedQuery::for_groups).collect(),
         include_attributes: options.include_attributes,
-        filters: values_or_empty(sent, |query| query.filter.clone()),
-        group_by: values_or_empty(sent, EncodedQuery::group_by),
-        accuracy: sent.iter().map(|query| query.accuracy.unwrap_or(1.0)).collect(),
         ..Default::default()
     };
     let mut answers = GroupReader { context, ..reader }.all(&request, options.allow_partial).await?;
@@ -153,15 +149,6 @@ async fn ask_groups(
         }
     }
     Ok(answers)
-}
-
-/// One value per query; empty if no query has one.
-fn values_or_empty<T: Default>(queries: &[EncodedQuery], value: impl Fn(&EncodedQuery) -> Option<T>) -> Vec<T> {
-    let values: Vec<_> = queries.iter().map(value).collect();
-    match values.iter().any(Option::is_some) {
-        true => values.into_iter().map(Option::unwrap_or_default).collect(),
-        false => Vec::new(),
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupHit, GroupHitsBy, ScoreScale, SearchGroupResponse};
+use omma_proto::internal::v1::{GroupHit, GroupHitsBy, GroupQuery, ScoreScale, SearchGroupResponse};
 use omma_proto::v1::{Filter, GroupBy, Hit, SearchResponse, SearchTimings};
 
 use super::best_hits::BestHits;
@@ -41,6 +41,12 @@ pub(crate) struct EncodedQuery {
 }
 
 impl EncodedQuery {
+    /// The query as the groups get it.
+    pub(crate) fn for_groups(&self) -> GroupQuery {
+        let (embedding, filter) = (self.embedding.clone(), self.filter.clone());
+        GroupQuery { embedding, k: self.group_k(), filter, group_by: self.group_by(), accuracy: self.accuracy }
+    }
+
     /// Hits to request from each group: more if some will be dropped.
     pub(crate) fn group_k(&self) -> u32 {
         let dropped = if self.by.is_some() { 0 } else { self.without.len() };

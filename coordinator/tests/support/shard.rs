@@ -85,8 +85,8 @@ impl ShardService for FakeNode {
             return Err(ApiError::new(Reason::SlotsMoved, "by a newer map").into());
         }
         let records = state.records.entry(header.group_id).or_default();
-        let search = |(query, k): (&bytes::Bytes, &u32)| {
-            let query = vector::from_bytes(query).unwrap();
+        let search = |node::GroupQuery { embedding, k, .. }: &node::GroupQuery| {
+            let query = vector::from_bytes(embedding).unwrap();
             let of_collection = records.iter().filter(|((uid, _), _)| *uid == header.collection_uid);
             let mut hits: Vec<_> = of_collection
                 .map(|((_, id), (v, attributes))| node::GroupHit {
@@ -99,7 +99,7 @@ impl ShardService for FakeNode {
             hits.truncate(*k as usize);
             node::GroupHits { hits }
         };
-        let hits = request.queries.iter().zip(&request.k).map(search).collect();
+        let hits = request.queries.iter().map(search).collect();
         Ok(Response::new(node::SearchGroupResponse { hits, applied_index }))
     }
 

@@ -4035,32 +4035,19 @@ impl ::prost::Name for GetImagesResponse {
 pub struct SearchGroupRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
-    /// Unit-length embeddings, each as packed little-endian f32.
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub queries: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// One for each query.
-    #[prost(uint32, repeated, tag = "3")]
-    pub k: ::prost::alloc::vec::Vec<u32>,
+    #[prost(message, repeated, tag = "12")]
+    pub queries: ::prost::alloc::vec::Vec<GroupQuery>,
     #[prost(enumeration = "super::super::v1::Consistency", tag = "4")]
     pub consistency: i32,
     #[prost(uint64, tag = "5")]
     pub min_applied_index: u64,
     #[prost(bool, tag = "6")]
     pub include_attributes: bool,
-    /// One for each query, or none at all. A filter without a condition matches all images.
-    #[prost(message, repeated, tag = "7")]
-    pub filters: ::prost::alloc::vec::Vec<super::super::v1::Filter>,
     /// Only search images of these slots. Refused if the group does not serve all of them. Empty: all that it serves.
     #[prost(message, repeated, tag = "8")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "9")]
     pub client: u64,
-    /// One for each query, or none at all.
-    #[prost(message, repeated, tag = "10")]
-    pub group_by: ::prost::alloc::vec::Vec<GroupHitsBy>,
-    /// Times the usual candidates. One for each query, or none at all: 1 for each.
-    #[prost(float, repeated, tag = "11")]
-    pub accuracy: ::prost::alloc::vec::Vec<f32>,
 }
 impl ::prost::Name for SearchGroupRequest {
     const NAME: &'static str = "SearchGroupRequest";
@@ -4072,10 +4059,37 @@ impl ::prost::Name for SearchGroupRequest {
         "/omma.internal.v1.SearchGroupRequest".into()
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupQuery {
+    /// Of unit length, as packed little-endian f32.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub embedding: ::prost::bytes::Bytes,
+    /// Most hits.
+    #[prost(uint32, tag = "2")]
+    pub k: u32,
+    /// Absent or without a condition: all images.
+    #[prost(message, optional, tag = "3")]
+    pub filter: ::core::option::Option<super::super::v1::Filter>,
+    /// Absent: no limit.
+    #[prost(message, optional, tag = "4")]
+    pub group_by: ::core::option::Option<GroupHitsBy>,
+    /// Times the usual candidates. Absent: 1.
+    #[prost(float, optional, tag = "5")]
+    pub accuracy: ::core::option::Option<f32>,
+}
+impl ::prost::Name for GroupQuery {
+    const NAME: &'static str = "GroupQuery";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GroupQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GroupQuery".into()
+    }
+}
 /// Limits the hits for each value of an attribute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupHitsBy {
-    /// Empty: no limit.
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
     #[prost(uint32, tag = "2")]

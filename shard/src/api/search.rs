@@ -74,15 +74,6 @@ impl ShardApi {
         mut request: SearchGroupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<SearchGroupResponse> {
-        let SearchGroupRequest { queries, k, filters, group_by, accuracy, .. } = &request;
-        if queries.len() != k.len() {
-            return Err(ApiError::field("k", "must be given for each query"));
-        }
-        for (field, given) in [("filters", filters.len()), ("group_by", group_by.len()), ("accuracy", accuracy.len())] {
-            if given != 0 && given != queries.len() {
-                return Err(ApiError::field(field, "must be given for each query or for none"));
-            }
-        }
         let barrier = barrier(request.consistency, request.min_applied_index);
         let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.search(request)).await
@@ -120,12 +111,12 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    fn search(&self, mut request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
+    fn search(&self, request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
         let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
         let slots = Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty());
         let (mut hits, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
-        for nth in 0..request.queries.len() {
-            let found = self.answer(&mut request, nth, slots.as_ref())?;
+        for query in request.queries {
+            let found = self.answer(query, slots.as_ref(), request.include_attributes)?;
             budget.take(&found)?;
             hits.push(found);
         }
@@ -133,17 +124,15 @@ impl GroupRead {
     }
 
     /// Answers one of the queries.
-    fn answer(&self, request: &mut SearchGroupRequest, nth: usize, slots: Option<&SlotSet>) -> ApiResult<GroupHits> {
+    fn answer(&self, query: GroupQuery, slots: Option<&SlotSet>, attributes: bool) -> ApiResult<GroupHits> {
         self.check_deadline()?;
         let (uid, begun) = (self.header.collection_uid, Instant::now());
-        let mut embedding = vector::from_bytes(&request.queries[nth]).map_err(|e| ApiError::field("queries", e))?;
+        let mut embedding = vector::from_bytes(&query.embedding).map_err(|e| ApiError::field("queries", e))?;
         vector::normalise(&mut embedding, self.header.dimension as usize)
             .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
-        let filter = request.filters.get_mut(nth).map(std::mem::take).filter(|filter| filter.condition.is_some());
-        let filter = self.without_expired(filter);
-        let by = request.group_by.get(nth).filter(|by| !by.attribute.is_empty());
-        let (k, attributes) = (request.k[nth] as usize, request.include_attributes);
-        let accuracy = request.accuracy.get(nth).copied().unwrap_or(1.0);
+        let filter = self.without_expired(query.filter.filter(|filter| filter.condition.is_some()));
+        let by = query.group_by.as_ref().filter(|by| !by.attribute.is_empty());
+        let (k, accuracy) = (query.k as usize, query.accuracy.unwrap_or(1.0));
         let filter = filter.as_ref();
         let query = ImageQuery { embedding: &embedding, k, accuracy, filter, slots, attributes };
         let found = match by {
