@@ -12,6 +12,7 @@ use omma_common::models::SENTENCES_ADVICE;
 use omma_common::retry::Backoff;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
+use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
@@ -28,6 +29,13 @@ use crate::scatter::retry_budget::MAX_RETRY_TIME;
 /// After this time without an answer, another node is asked as well: the first may be frozen.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// One part of a target, once it is encoded or fetched.
+struct Part {
+    subject: Subject,
+    /// All else that the part adds to the query.
+    rest: EncodedQuery,
+}
+
 /// Finds the embeddings of a query's parts.
 pub(super) struct TargetResolver<'a>(pub(super) GroupReader<'a>);
 
@@ -40,20 +48,22 @@ impl TargetResolver<'_> {
             && let Some(part) = parts.pop()
         {
             let scale = if is_text(&part) { calibration.texts } else { calibration.pictures };
-            let encoded = EncodedQuery { scale, ..Box::pin(self.part(part)).await? };
-            // Only texts that name no known thing have such an embedding.
-            let is_zero = encoded.embedding.iter().all(|byte| *byte == 0);
-            return if is_zero { self.resolve_colours_only(encoded) } else { Ok(encoded) };
+            let Part { subject, rest } = Box::pin(self.part(part)).await?;
+            return match subject {
+                Subject::Embedding(embedding) => Ok(EncodedQuery { embedding, scale, ..rest }),
+                Subject::OnlyColours(_) => self.resolve_colours_only(EncodedQuery { scale, ..rest }),
+            };
         }
         let kinds: Vec<_> = parts.iter().map(|part| (part.weight, is_text(part))).collect();
         let encoded = try_join_all(parts.into_iter().map(|part| self.part(part))).await?;
         let (mut whole, mut preferred, mut terms) = (EncodedQuery::default(), Vec::new(), Vec::new());
-        let longest = encoded.iter().map(|part| part.timings).max_by_key(|t| t.encode.map(|t| (t.seconds, t.nanos)));
+        let longest =
+            encoded.iter().map(|part| part.rest.timings).max_by_key(|t| t.encode.map(|t| (t.seconds, t.nanos)));
         whole.timings = longest.unwrap_or_default();
-        for (part, (weight, is_text)) in encoded.into_iter().zip(kinds) {
-            let embedding =
-                vector::from_bytes(&part.embedding).map_err(|e| ApiError::new(Reason::Internal, e.to_string()))?;
-            if embedding.iter().any(|value| *value != 0.0) {
+        for (Part { subject, rest: part }, (weight, is_text)) in encoded.into_iter().zip(kinds) {
+            if let Subject::Embedding(bytes) = subject {
+                let embedding =
+                    vector::from_bytes(&bytes).map_err(|e| ApiError::new(Reason::Internal, e.to_string()))?;
                 terms.push(Term { embedding, weight, is_text });
             }
             whole.without.extend(part.without);
@@ -83,17 +93,18 @@ impl TargetResolver<'_> {
         Ok(EncodedQuery { embedding: vector::to_bytes(&vec![value; dimension]), ..encoded })
     }
 
-    async fn part(&self, QueryTerm { field, target, .. }: QueryTerm) -> Result<EncodedQuery, ApiError> {
+    async fn part(&self, QueryTerm { field, target, .. }: QueryTerm) -> Result<Part, ApiError> {
         let GroupReader { context, collection, .. } = self.0;
         let vector_space_id = || collection.space_id().to_owned();
         match target {
             Target::Embedding(mut embedding) => {
                 validate::embedding(&field, &mut embedding.values, collection)?;
-                Ok(EncodedQuery { embedding: vector::to_bytes(&embedding.values), ..Default::default() })
+                Ok(Part { subject: Subject::Embedding(vector::to_bytes(&embedding.values)), rest: Default::default() })
             }
             Target::ImageId(id) => {
                 let values = stored_embedding(self.0, &id).await?;
-                Ok(EncodedQuery { embedding: vector::to_bytes(&values), without: vec![id], ..Default::default() })
+                let rest = EncodedQuery { without: vec![id], ..Default::default() };
+                Ok(Part { subject: Subject::Embedding(vector::to_bytes(&values)), rest })
             }
             Target::Text(text) => {
                 self.encode(&field, "text", node::EncodeTextRequest { text, vector_space_id: vector_space_id() }).await
@@ -113,9 +124,9 @@ impl TargetResolver<'_> {
     }
 
     /// Sends `request` to the least busy node, and to another one if that fails or is silent.
-    async fn encode<R>(&self, field: &str, what: &str, request: R) -> Result<EncodedQuery, ApiError>
+    async fn encode<R>(&self, field: &str, what: &str, request: R) -> Result<Part, ApiError>
     where
-        R: NodeRequest<Response: Into<EncodedQuery>>,
+        R: NodeRequest<Response: Into<Part>>,
     {
         let (cluster, dimension) = (self.0.context.cluster(), self.0.collection.dimension());
         let map = cluster.map().await?;
@@ -137,7 +148,7 @@ impl TargetResolver<'_> {
             match untried.next() {
                 Some(node) => {
                     let call = node.call(self.0.context.deadline, request.clone());
-                    tries.push(call.map_ok(move |encoded| -> (_, EncodedQuery) { (node, encoded.into()) }));
+                    tries.push(call.map_ok(move |encoded| -> (_, Part) { (node, encoded.into()) }));
                 }
                 None if tries.is_empty() => break Err(last),
                 None => {}
@@ -149,14 +160,14 @@ impl TargetResolver<'_> {
                 _ => tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await.unwrap_or_default(),
             };
             match answer {
-                Some(Ok((_, encoded))) if encoded.embedding.len() == dimension * 4 => break Ok(encoded),
-                Some(Ok((node, encoded))) => {
-                    let (address, numbers) = (&node.address, encoded.embedding.len() / 4);
+                Some(Ok((node, Part { subject: Subject::Embedding(bytes), .. }))) if bytes.len() != dimension * 4 => {
+                    let (address, numbers) = (&node.address, bytes.len() / 4);
                     let text = format!(
                         "node {address} encodes to {numbers} numbers; the collection's dimension is {dimension}"
                     );
                     last = ApiError::new(Reason::VectorSpaceMismatch, text);
                 }
+                Some(Ok((_, encoded))) => break Ok(encoded),
                 Some(Err(e)) if e.next == RetryAction::Stop && !concerns_the_node(e.error.reason) => break Err(e.error),
                 Some(Err(e)) => last = e.error,
                 None => {}
@@ -167,12 +178,12 @@ impl TargetResolver<'_> {
             error.fields.iter_mut().for_each(|(named, _)| field.clone_into(named));
             error
         })?;
-        encoded.timings.encode = begun.elapsed().try_into().ok();
+        encoded.rest.timings.encode = begun.elapsed().try_into().ok();
         Ok(encoded)
     }
 }
 
-impl From<node::EncodePictureResponse> for EncodedQuery {
+impl From<node::EncodePictureResponse> for Part {
     fn from(encoded: node::EncodePictureResponse) -> Self {
         let micros = |micros| Duration::from_micros(micros).try_into().ok();
         let timings = pb::SearchTimings {
@@ -181,13 +192,15 @@ impl From<node::EncodePictureResponse> for EncodedQuery {
             inference: micros(encoded.inference_micros),
             ..Default::default()
         };
-        Self { embedding: encoded.embedding, timings, ..Default::default() }
+        Self { subject: Subject::Embedding(encoded.embedding), rest: EncodedQuery { timings, ..Default::default() } }
     }
 }
 
-impl From<node::EncodeTextResponse> for EncodedQuery {
-    fn from(node::EncodeTextResponse { embedding, unknown_words, preferred }: node::EncodeTextResponse) -> Self {
-        Self { embedding, unknown_words, preferred, ..Default::default() }
+impl From<node::EncodeTextResponse> for Part {
+    fn from(node::EncodeTextResponse { subject, unknown_words, preferred }: node::EncodeTextResponse) -> Self {
+        // An answer without a subject is refused like any embedding of the wrong dimension.
+        let subject = subject.unwrap_or(Subject::Embedding(Default::default()));
+        Self { subject, rest: EncodedQuery { unknown_words, preferred, ..Default::default() } }
     }
 }
 

@@ -4226,14 +4226,25 @@ impl ::prost::Name for EncodeTextRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncodeTextResponse {
-    /// Packed little-endian f32, of unit length. Zeros if no word is known, or only colours are named.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub embedding: ::prost::bytes::Bytes,
     #[prost(string, repeated, tag = "2")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Images that satisfy it come first: they have the colours that the text names. Absent: no preference.
     #[prost(message, optional, tag = "3")]
     pub preferred: ::core::option::Option<super::super::v1::Filter>,
+    #[prost(oneof = "encode_text_response::Subject", tags = "1, 4")]
+    pub subject: ::core::option::Option<encode_text_response::Subject>,
+}
+/// Nested message and enum types in `EncodeTextResponse`.
+pub mod encode_text_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Subject {
+        /// Packed little-endian f32, of unit length.
+        #[prost(bytes, tag = "1")]
+        Embedding(::prost::bytes::Bytes),
+        /// The text names no thing that the model knows.
+        #[prost(message, tag = "4")]
+        OnlyColours(super::OnlyColours),
+    }
 }
 impl ::prost::Name for EncodeTextResponse {
     const NAME: &'static str = "EncodeTextResponse";
@@ -4243,6 +4254,19 @@ impl ::prost::Name for EncodeTextResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.EncodeTextResponse".into()
+    }
+}
+/// Apart from its unknown words, a text names nothing but colours, if any.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OnlyColours {}
+impl ::prost::Name for OnlyColours {
+    const NAME: &'static str = "OnlyColours";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.OnlyColours".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.OnlyColours".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -10,6 +10,7 @@ use omma_common::fair::{Permits, QuotaGuard};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::SlotSet;
 use omma_common::{telemetry, vector};
+use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::internal::v1::*;
 use omma_proto::v1::{Consistency, Filter};
 use prost::Message;
@@ -66,7 +67,11 @@ impl ShardApi {
         let TextEmbedding { embedding, unknown, colours } =
             self.node.encoder.embed_text(&request.text, deadline).await?;
         let preferred = colours::filter(&colours);
-        Ok(EncodeTextResponse { embedding: vector::to_bytes(&embedding), unknown_words: unknown, preferred })
+        let subject = match embedding.iter().any(|value| *value != 0.0) {
+            true => Subject::Embedding(vector::to_bytes(&embedding)),
+            false => Subject::OnlyColours(OnlyColours {}),
+        };
+        Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, preferred })
     }
 
     pub(super) async fn search(
