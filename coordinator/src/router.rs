@@ -2,6 +2,8 @@
 //!
 //! Calls to a leader follow a leader hint once, then refresh the map and back off, until the deadline.
 
+pub(crate) mod moves;
+
 use std::sync::Arc;
 
 use futures::future::try_join_all;
@@ -236,10 +238,8 @@ impl GroupReader<'_> {
         request: &R,
         allow_partial: bool,
     ) -> Result<Answers<R::Response>, ApiError> {
-        let (cluster, deadline) = (self.context.cluster(), self.context.deadline);
-        let mut backoff = Backoff::in_cluster();
-        loop {
-            let map = cluster.map_since(self.freshness.min_epoch(), deadline).await?;
+        let deadline = self.context.deadline;
+        let send = |map: Arc<ClusterMap>| async move {
             let asked: Vec<_> = map.groups.values().filter(|group| !group.slots.is_empty()).collect();
             let budgets = match allow_partial {
                 true => RetryBudget::shared(deadline, asked.len()),
@@ -253,11 +253,9 @@ impl GroupReader<'_> {
                 }
             });
             // If slots have moved, all groups are asked again, so that nobody waits for the others.
-            let answers = try_join_all(calls).await;
-            if answers.is_ok() || !cluster.wait_for_new_map(&mut backoff, deadline).await {
-                return answers;
-            }
-        }
+            try_join_all(calls).await
+        };
+        moves::repeat_if_moved(self.context, self.freshness.min_epoch(), send).await
     }
 }
 

@@ -1,13 +1,11 @@
 //! Backups: reads snapshots of collections from the shard groups, and writes stored images back.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES};
-use omma_common::retry::Backoff;
 use omma_common::slot::SLOTS;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
@@ -19,6 +17,7 @@ use crate::cluster_map::{ClusterMap, Collection};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::router::call_leader;
+use crate::router::moves::{by_group, repeat_if_moved};
 
 /// Most images of one `RestoreImages` call.
 const MAX_IMAGES: usize = 256;
@@ -146,25 +145,20 @@ pub(super) async fn restore(
     let (cluster, deadline, limits) = (context.cluster(), context.deadline, &stored(context.coordinator.limits));
     let checked = |(i, image)| record(&format!("images[{i}]"), image, collection.dimension(), limits);
     let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
-    let (collection, request_id) = (&collection, &request_id_or_new(&request.request_id));
-    let mut backoff = Backoff::in_cluster();
-    loop {
-        let map = cluster.map().await?;
-        let mut by_group: BTreeMap<GroupId, Vec<node::PutRecord>> = BTreeMap::new();
-        for record in &records {
-            by_group.entry(map.group_of(&record.id)).or_default().push(record.clone());
-        }
-        let writes = by_group.into_iter().map(|(group, records)| {
+    let (collection, records, request_id) = (&collection, &records, &request_id_or_new(&request.request_id));
+    let send = |map: Arc<ClusterMap>| async move {
+        let writes = by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| {
             let (header, request_id) = (Some(collection.header(group)), request_id.clone());
             call_leader(cluster, group, deadline, node::ImportRecordsRequest { header, records, request_id })
         });
-        let written = try_join_all(writes).await;
-        let moved = written.as_ref().is_err_and(|error| error.reason == Reason::SlotsMoved);
-        // A group that has written its records already repeats its answer.
-        if !moved || !cluster.wait_for_new_map(&mut backoff, deadline).await {
-            return written.map(|_| pb::RestoreImagesResponse { restored_count: request.images.len() as u32 });
+        // A group that has written its records already repeats its answer. An unknown outcome ends the call.
+        match try_join_all(writes).await {
+            Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
+            written => Ok(written),
         }
-    }
+    };
+    repeat_if_moved(&context, 0, send).await??;
+    Ok(pb::RestoreImagesResponse { restored_count: request.images.len() as u32 })
 }
 
 /// The limits of images that were stored before. Flags do not lower them: the images may be older than the flags.

@@ -9,7 +9,6 @@ use futures::future::join_all;
 use omma_client::filter::exists;
 use omma_common::error::ApiError;
 use omma_common::ids::METADATA_GROUP;
-use omma_common::retry::Backoff;
 use omma_common::session::Session;
 use omma_proto::internal::v1::{self as node, RememberRequest};
 use omma_proto::v1 as pb;
@@ -19,9 +18,10 @@ use super::list::count;
 use super::propose::note;
 use super::request_id::identity;
 use crate::access::{Scope, may_have_taken_effect};
-use crate::cluster_map::Collection;
+use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
-use crate::router::{GroupReader, call_leader, slots_moved};
+use crate::router::moves::repeat_if_moved;
+use crate::router::{GroupReader, call_leader};
 use crate::scatter::freshness::Freshness;
 
 pub(super) async fn delete_matching_images(
@@ -84,13 +84,8 @@ async fn delete(
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     // The remaining time is for the count.
     let deleting = context.with_deadline(context.deadline.within(context.deadline.left().mul_f64(0.8)));
-    let mut backoff = Backoff::in_cluster();
-    let (deleted_count, session) = loop {
-        match delete_in_groups(&deleting, collection, filter, dry_run).await {
-            Err(e) if slots_moved(&e) && context.cluster().wait_for_new_map(&mut backoff, deleting.deadline).await => {}
-            deleted => break deleted?,
-        }
-    };
+    let send = |map| delete_in_groups(&deleting, map, collection, filter, dry_run);
+    let (deleted_count, session) = repeat_if_moved(&deleting, 0, send).await?;
     let (session_token, collection_uid) = (Some(session.to_token()), collection.entry.uid);
     let freshness = Freshness { consistency: pb::Consistency::Linearizable, session };
     let reader = GroupReader { context, collection, freshness: &freshness };
@@ -101,12 +96,12 @@ async fn delete(
 /// Asks each group once. Returns the number of deleted images.
 async fn delete_in_groups(
     context: &Context,
+    map: Arc<ClusterMap>,
     collection: &Collection,
     filter: &pb::Filter,
     dry_run: bool,
 ) -> Result<(u64, Session), ApiError> {
     let (cluster, deadline) = (context.cluster(), context.deadline);
-    let map = cluster.map().await?;
     let groups = map.groups.iter().filter(|(_, shard_group)| !shard_group.slots.is_empty());
     let calls = groups.map(|(&group, _)| async move {
         let (header, client) = (Some(collection.header(group)), context.client.0);

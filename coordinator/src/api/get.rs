@@ -1,19 +1,18 @@
 //! Reads stored images by id.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::GroupId;
-use omma_common::retry::Backoff;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 
 use super::validate;
-use crate::cluster_map::Collection;
+use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
-use crate::router::{GroupReader, slots_moved};
+use crate::router::GroupReader;
+use crate::router::moves::{by_group, repeat_if_moved};
 use crate::scatter::retry_budget::RetryBudget;
 
 pub(super) async fn get_image(
@@ -64,14 +63,8 @@ pub(super) async fn stored_embedding(reader: GroupReader<'_>, id: &str) -> Resul
 async fn images(reader: GroupReader<'_>, request: &pb::BatchGetImagesRequest) -> Result<Vec<pb::Image>, ApiError> {
     let GroupReader { context, collection, freshness } = reader;
     let deadline = context.deadline;
-    let mut backoff = Backoff::in_cluster();
-    let answers = loop {
-        let map = context.cluster().map_since(freshness.min_epoch(), deadline).await?;
-        let mut by_group: BTreeMap<GroupId, Vec<String>> = BTreeMap::new();
-        for id in &request.ids {
-            by_group.entry(map.group_of(id)).or_default().push(id.clone());
-        }
-        let calls = by_group.into_iter().map(|(group, ids)| {
+    let send = |map: Arc<ClusterMap>| {
+        try_join_all(by_group(&map, request.ids.clone(), String::as_str).into_iter().map(|(group, ids)| {
             let request = node::GetImagesRequest {
                 header: Some(collection.header(group)),
                 ids,
@@ -82,13 +75,9 @@ async fn images(reader: GroupReader<'_>, request: &pb::BatchGetImagesRequest) ->
                 client: context.client.0,
             };
             reader.one(group, RetryBudget::independent(deadline), request)
-        });
-        let answers = try_join_all(calls).await;
-        let moved = answers.as_ref().is_err_and(slots_moved);
-        if !moved || !context.cluster().wait_for_new_map(&mut backoff, deadline).await {
-            break answers?;
-        }
+        }))
     };
+    let answers = repeat_if_moved(context, freshness.min_epoch(), send).await?;
     let found = answers.into_iter().flat_map(|answer| answer.images);
     let found: HashMap<String, pb::Image> = found.map(|image| (image.id.clone(), image)).collect();
     Ok(request.ids.iter().filter_map(|id| found.get(id).cloned()).collect())

@@ -2,13 +2,13 @@
 //! the same request id until its outcome is known.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
-use omma_common::retry::Backoff;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -21,6 +21,7 @@ use super::validate;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::error::with_field_path;
+use crate::router::moves::{Round, follow_moves};
 use crate::router::{call_leader, outcome_unknown, slots_moved};
 
 /// Most images of one internal call.
@@ -59,11 +60,7 @@ pub(super) async fn put(
     write: &WriteId,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     let (cluster, deadline) = (context.cluster(), context.deadline);
-    let mut pending: Vec<usize> = (0..images.len()).collect();
-    let (mut ended, mut maybe_applied, mut epoch) = (Vec::new(), false, 0);
-    let mut backoff = Backoff::in_cluster();
-    while !pending.is_empty() {
-        let map = cluster.map().await?;
+    let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
             let request = node::PutImagesRequest {
@@ -75,11 +72,12 @@ pub(super) async fn put(
             call_leader(cluster, chunk.group, deadline, request)
         }))
         .await;
-        epoch = map.epoch;
-        let moved = answers.iter().any(|answer| answer.as_ref().is_err_and(slots_moved));
-        let again = moved && cluster.wait_for_new_map(&mut backoff, deadline).await;
-        pending.clear();
-        for (chunk, answer) in chunks.into_iter().zip(answers) {
+        chunks.into_iter().zip(answers).collect::<Vec<_>>()
+    };
+    let (mut ended, mut maybe_applied) = (Vec::new(), false);
+    let epoch = follow_moves(context, 0, (0..images.len()).collect(), send, |Round { answers, epoch, again }| {
+        let mut pending = Vec::new();
+        for (chunk, answer) in answers {
             match answer {
                 Err(error) if again && slots_moved(&error) => {
                     maybe_applied |= error.reason == Reason::OutcomeUnknown;
@@ -89,7 +87,9 @@ pub(super) async fn put(
             }
         }
         pending.sort_unstable();
-    }
+        if again { ControlFlow::Continue(pending) } else { ControlFlow::Break(Ok(epoch)) }
+    })
+    .await?;
     merge_put(images, ended, epoch)
 }
 
