@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, ValueCount};
 
-use super::ranking::CollectionView;
+use super::optimistic::CollectionView;
 use crate::group::state_machine::StateError;
 use crate::images::persist::keys::{self, RecordKey};
 use crate::images::persist::records::record;

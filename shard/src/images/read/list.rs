@@ -8,7 +8,7 @@ use omma_proto::v1::{Filter, ImageOrder};
 use prost::Message;
 
 use super::get::image_with_id;
-use super::ranking::CollectionView;
+use super::optimistic::CollectionView;
 use crate::group::state_machine::StateError;
 use crate::images::persist::keys::{self, RecordKey};
 use crate::images::persist::records::{ImageFields, image};

@@ -4,6 +4,7 @@ mod count;
 pub(super) mod expiry;
 pub(super) mod get;
 pub(super) mod list;
+mod optimistic;
 mod per_value;
 pub(super) mod ranking;
 pub mod recall;
