@@ -1,4 +1,4 @@
-//! The store of the Raft logs: append-only files that all groups of a node share. It knows nothing of openraft: a group
+//! The store of the Raft logs: append-only files that all groups of a node share. It knows no Raft library: a group
 //! has entries with consecutive indexes, and small metadata, each a [`record`]. One thread writes what waits in the [`queue`].
 //!
 //! Each write is one frame ([`frame`]) at the end of the newest segment, and is on disk when it returns. [`index`] keeps the
