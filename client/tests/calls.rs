@@ -45,7 +45,7 @@ async fn images_go_in_and_come_out() {
     assert_eq!(some.iter().map(|i| i.id.as_str()).collect::<Vec<_>>(), ["z", "a"]);
 
     assert_eq!(omma.delete_images("photos", vec!["a".into(), "none".into()]).await.unwrap(), 1);
-    assert_eq!(omma.get_collection("photos").await.unwrap().image_count, 2);
+    assert_eq!(omma.get_collection("photos").await.unwrap().image_count(), 2);
 }
 
 #[tokio::test]

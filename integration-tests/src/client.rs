@@ -148,7 +148,7 @@ impl Client {
     /// If the call fails.
     pub async fn count(&self, name: &str) -> Result<u64> {
         let answer = self.collections().get_collection(GetCollectionRequest { name: name.to_owned() }).await?;
-        Ok(answer.into_inner().collection.context("GetCollection answered without a collection")?.image_count)
+        Ok(answer.into_inner().collection.context("GetCollection answered without a collection")?.image_count())
     }
 
     /// Stores images with one call, without retries.

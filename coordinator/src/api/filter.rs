@@ -202,7 +202,7 @@ mod tests {
             nested(MAX_FILTER_DEPTH),
             all_of(vec![exists("a"); MAX_FILTER_CONDITIONS - 1]),
         ] {
-            check("query.filter", Some(&good)).unwrap();
+            read("query.filter", Some(&good)).unwrap();
         }
     }
 
@@ -229,7 +229,7 @@ mod tests {
             (all_of(vec![exists("a"); MAX_FILTER_CONDITIONS]), ""),
             (equals(Some(kind(Kind::StringValue("x".repeat(MAX_FILTER_BYTES))))), ""),
         ] {
-            let error = check("query.filter", Some(&bad)).unwrap_err();
+            let error = read("query.filter", Some(&bad)).unwrap_err();
             assert_eq!(error.fields[0].0, format!("query.filter{field}"), "{error}");
         }
     }

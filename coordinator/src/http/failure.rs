@@ -101,14 +101,16 @@ fn status_of(code: Code) -> StatusCode {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn a_failure_says_what_is_wrong_and_when_to_come_back() {
         let bad = ApiError::bad_field(Reason::InvalidPicture, "images[0].picture", "is damaged");
-        let failure = RestError::from(&bad.to_rpc_status());
-        let error = failure.to_json("images[0].");
-        assert_eq!((failure.status().as_u16(), &error["code"]), (400, &json!("INVALID_ARGUMENT")));
+        let failure = RestError::from(bad.to_rpc_status());
+        let error = json!(failure.failure("images[0]."));
+        assert_eq!((failure.answer("").status().as_u16(), &error["code"]), (400, &json!("INVALID_ARGUMENT")));
         assert_eq!((&error["reason"], &error["message"]), (&json!("INVALID_PICTURE"), &json!("picture is damaged")));
         assert_eq!(error["fields"], json!([{ "field": "picture", "description": "is damaged" }]));
         for (reason, status, retry) in [

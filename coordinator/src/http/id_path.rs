@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn no_route_is_mistaken_for_an_id() {
-        for route in crate::http::routes::ROUTES {
+        for route in &crate::api::CALLS.routes {
             let path = route.path.replace(['{', '}'], "");
             assert_eq!(escaped(&path), path);
         }

@@ -141,7 +141,7 @@ mod tests {
     fn the_named_site_may_use_every_route() {
         let headers = shared(Some(HeaderValue::from_static("https://app.example")));
         let methods = headers[header::ACCESS_CONTROL_ALLOW_METHODS].to_str().unwrap();
-        for route in crate::http::routes::ROUTES {
+        for route in &crate::api::CALLS.routes {
             assert!(methods.split(", ").any(|method| route.method == method), "{} {}", route.method, route.path);
         }
     }

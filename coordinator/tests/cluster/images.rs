@@ -87,7 +87,7 @@ async fn images_are_got_and_deleted(clients: &mut Clients) {
     let error = clients.images.get_image(get("v3")).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::ImageNotFound));
     let get = pb::GetCollectionRequest { name: "c".into() };
-    assert_eq!(clients.collections.get_collection(get).await.unwrap().into_inner().collection.unwrap().image_count, 39);
+    assert_eq!(clients.collections.get_collection(get).await.unwrap().into_inner().collection.unwrap().image_count(), 39);
 }
 
 #[tokio::test(flavor = "multi_thread")]

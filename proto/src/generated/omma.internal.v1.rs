@@ -947,7 +947,7 @@ pub struct StoredOutcome {
     /// Not 0 if this came with a move of slots: its position in the import at the log index.
     #[prost(uint32, tag = "7")]
     pub position: u32,
-    /// See Target.request_scope.
+    /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "8")]
     pub request_scope: u64,
 }
@@ -1393,7 +1393,7 @@ pub struct ImageCommand {
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    /// See Target.request_scope. 0 until the cluster has feature level 3.
+    /// See GroupRequestHeader.request_scope. 0 until the cluster has feature level 3.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
     #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
@@ -3862,7 +3862,7 @@ pub mod placement_service_server {
 }
 /// The group and collection of a request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Target {
+pub struct GroupRequestHeader {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
@@ -3897,20 +3897,20 @@ pub struct Target {
     #[prost(fixed64, tag = "12")]
     pub request_scope: u64,
 }
-impl ::prost::Name for Target {
-    const NAME: &'static str = "Target";
+impl ::prost::Name for GroupRequestHeader {
+    const NAME: &'static str = "GroupRequestHeader";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.Target".into()
+        "omma.internal.v1.GroupRequestHeader".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.Target".into()
+        "/omma.internal.v1.GroupRequestHeader".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PutImagesRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
     pub images: ::prost::alloc::vec::Vec<super::super::v1::NewImage>,
     #[prost(string, tag = "3")]
@@ -3949,7 +3949,7 @@ impl ::prost::Name for PutImagesResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteImagesRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(string, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "3")]
@@ -3991,7 +3991,7 @@ impl ::prost::Name for DeleteImagesResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetImagesRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(string, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "3")]
@@ -4034,33 +4034,20 @@ impl ::prost::Name for GetImagesResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchGroupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
-    /// Unit-length embeddings, each as packed little-endian f32.
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub queries: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// One for each query.
-    #[prost(uint32, repeated, tag = "3")]
-    pub k: ::prost::alloc::vec::Vec<u32>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    #[prost(message, repeated, tag = "12")]
+    pub queries: ::prost::alloc::vec::Vec<GroupQuery>,
     #[prost(enumeration = "super::super::v1::Consistency", tag = "4")]
     pub consistency: i32,
     #[prost(uint64, tag = "5")]
     pub min_applied_index: u64,
     #[prost(bool, tag = "6")]
     pub include_attributes: bool,
-    /// One for each query, or none at all. A filter without a condition matches all images.
-    #[prost(message, repeated, tag = "7")]
-    pub filters: ::prost::alloc::vec::Vec<super::super::v1::Filter>,
     /// Only search images of these slots. Refused if the group does not serve all of them. Empty: all that it serves.
     #[prost(message, repeated, tag = "8")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "9")]
     pub client: u64,
-    /// One for each query, or none at all.
-    #[prost(message, repeated, tag = "10")]
-    pub group_by: ::prost::alloc::vec::Vec<GroupHitsBy>,
-    /// Times the usual candidates. One for each query, or none at all: 1 for each.
-    #[prost(float, repeated, tag = "11")]
-    pub accuracy: ::prost::alloc::vec::Vec<f32>,
 }
 impl ::prost::Name for SearchGroupRequest {
     const NAME: &'static str = "SearchGroupRequest";
@@ -4072,10 +4059,37 @@ impl ::prost::Name for SearchGroupRequest {
         "/omma.internal.v1.SearchGroupRequest".into()
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GroupQuery {
+    /// Of unit length, as packed little-endian f32.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub embedding: ::prost::bytes::Bytes,
+    /// Most hits.
+    #[prost(uint32, tag = "2")]
+    pub k: u32,
+    /// Absent or without a condition: all images.
+    #[prost(message, optional, tag = "3")]
+    pub filter: ::core::option::Option<super::super::v1::Filter>,
+    /// Absent: no limit.
+    #[prost(message, optional, tag = "4")]
+    pub group_by: ::core::option::Option<GroupHitsBy>,
+    /// Times the usual candidates. Absent: 1.
+    #[prost(float, optional, tag = "5")]
+    pub accuracy: ::core::option::Option<f32>,
+}
+impl ::prost::Name for GroupQuery {
+    const NAME: &'static str = "GroupQuery";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GroupQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GroupQuery".into()
+    }
+}
 /// Limits the hits for each value of an attribute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupHitsBy {
-    /// Empty: no limit.
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
     #[prost(uint32, tag = "2")]
@@ -4212,14 +4226,25 @@ impl ::prost::Name for EncodeTextRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncodeTextResponse {
-    /// Packed little-endian f32, of unit length. Zeros if no word is known, or only colours are named.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub embedding: ::prost::bytes::Bytes,
     #[prost(string, repeated, tag = "2")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Images that satisfy it come first: they have the colours that the text names. Absent: no preference.
     #[prost(message, optional, tag = "3")]
     pub preferred: ::core::option::Option<super::super::v1::Filter>,
+    #[prost(oneof = "encode_text_response::Subject", tags = "1, 4")]
+    pub subject: ::core::option::Option<encode_text_response::Subject>,
+}
+/// Nested message and enum types in `EncodeTextResponse`.
+pub mod encode_text_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Subject {
+        /// Packed little-endian f32, of unit length.
+        #[prost(bytes, tag = "1")]
+        Embedding(::prost::bytes::Bytes),
+        /// The text names no thing that the model knows.
+        #[prost(message, tag = "4")]
+        OnlyColours(super::OnlyColours),
+    }
 }
 impl ::prost::Name for EncodeTextResponse {
     const NAME: &'static str = "EncodeTextResponse";
@@ -4231,10 +4256,23 @@ impl ::prost::Name for EncodeTextResponse {
         "/omma.internal.v1.EncodeTextResponse".into()
     }
 }
+/// Apart from its unknown words, a text names nothing but colours, if any.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OnlyColours {}
+impl ::prost::Name for OnlyColours {
+    const NAME: &'static str = "OnlyColours";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.OnlyColours".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.OnlyColours".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListGroupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(string, tag = "3")]
@@ -4309,7 +4347,7 @@ impl ::prost::Name for ListedImage {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CountGroupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(string, repeated, tag = "3")]
@@ -4355,7 +4393,7 @@ impl ::prost::Name for CountGroupResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteMatchingRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, optional, tag = "2")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
     #[prost(fixed64, tag = "3")]
@@ -4396,7 +4434,7 @@ impl ::prost::Name for DeleteMatchingResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropCollectionRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
 }
 impl ::prost::Name for DropCollectionRequest {
     const NAME: &'static str = "DropCollectionRequest";
@@ -4504,7 +4542,7 @@ impl ::prost::Name for CollectionCount {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BeginGroupBackupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
 }
 impl ::prost::Name for BeginGroupBackupRequest {
     const NAME: &'static str = "BeginGroupBackupRequest";
@@ -4541,7 +4579,7 @@ impl ::prost::Name for BeginGroupBackupResponse {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadGroupBackupRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(uint64, tag = "2")]
     pub backup_id: u64,
     /// Only return records with greater keys.
@@ -4597,7 +4635,7 @@ impl ::prost::Name for BackupRecord {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportRecordsRequest {
     #[prost(message, optional, tag = "1")]
-    pub target: ::core::option::Option<Target>,
+    pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<PutRecord>,
     #[prost(string, tag = "3")]

@@ -10,6 +10,7 @@ use omma_common::fair::{Permits, QuotaGuard};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::SlotSet;
 use omma_common::{telemetry, vector};
+use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::internal::v1::*;
 use omma_proto::v1::{Consistency, Filter};
 use prost::Message;
@@ -31,7 +32,7 @@ use omma_encoder::{Flow, TextEmbedding};
 pub(super) struct GroupRead {
     pub(super) node: Arc<Node>,
     pub(super) state: ImageState,
-    pub(super) target: Target,
+    pub(super) header: GroupRequestHeader,
     pub(super) deadline: Deadline,
     applied_index: u64,
     /// Held until the work ends, even if the caller has given up before.
@@ -66,7 +67,11 @@ impl ShardApi {
         let TextEmbedding { embedding, unknown, colours } =
             self.node.encoder.embed_text(&request.text, deadline).await?;
         let preferred = colours::filter(&colours);
-        Ok(EncodeTextResponse { embedding: vector::to_bytes(&embedding), unknown_words: unknown, preferred })
+        let subject = match embedding.iter().any(|value| *value != 0.0) {
+            true => Subject::Embedding(vector::to_bytes(&embedding)),
+            false => Subject::OnlyColours(OnlyColours {}),
+        };
+        Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, preferred })
     }
 
     pub(super) async fn search(
@@ -74,17 +79,8 @@ impl ShardApi {
         mut request: SearchGroupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<SearchGroupResponse> {
-        let SearchGroupRequest { queries, k, filters, group_by, accuracy, .. } = &request;
-        if queries.len() != k.len() {
-            return Err(ApiError::field("k", "must be given for each query"));
-        }
-        for (field, given) in [("filters", filters.len()), ("group_by", group_by.len()), ("accuracy", accuracy.len())] {
-            if given != 0 && given != queries.len() {
-                return Err(ApiError::field(field, "must be given for each query or for none"));
-            }
-        }
         let barrier = barrier(request.consistency, request.min_applied_index);
-        let read = self.begin_read(request.target.take(), Some(barrier), request.client, deadline).await?;
+        let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.search(request)).await
     }
 
@@ -92,20 +88,20 @@ impl ShardApi {
     /// `client`'s turn among the concurrent reads. Without a barrier, any state of the replica will do.
     pub(super) async fn begin_read(
         &self,
-        target: Option<Target>,
+        header: Option<GroupRequestHeader>,
         barrier: Option<Barrier>,
         client: u64,
         deadline: Deadline,
     ) -> ApiResult<GroupRead> {
-        let (LocalReplica { replica, state }, target) = self.shard(target)?;
+        let (LocalReplica { replica, state }, header) = self.local_replica(header)?;
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
             if let Barrier::AtLeast(index) = &mut barrier {
-                *index = target.slots_index.max(*index);
+                *index = header.slots_index.max(*index);
             }
-            let span = telemetry::child(|| tracing::debug_span!("read barrier", group = target.group_id));
+            let span = telemetry::child(|| tracing::debug_span!("read barrier", group = header.group_id));
             applied_index = replica.read_barrier(barrier, deadline).instrument(span).await?;
-            if applied_index < target.slots_index {
+            if applied_index < header.slots_index {
                 return Err(StateError::SlotsMoved.into());
             }
         }
@@ -115,17 +111,17 @@ impl ShardApi {
             REFUSED.with(&["reads"]).inc();
             return Err(ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later"));
         };
-        Ok(GroupRead { node: self.node.clone(), state, target, deadline, applied_index, _permit: permit })
+        Ok(GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit })
     }
 }
 
 impl GroupRead {
-    fn search(&self, mut request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
-        let _span = telemetry::child(|| tracing::debug_span!("search", group = self.target.group_id)).entered();
+    fn search(&self, request: SearchGroupRequest) -> BudgetedResult<SearchGroupResponse> {
+        let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
         let slots = Some(slot_set(&request.slots)).filter(|slots| !slots.is_empty());
         let (mut hits, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
-        for nth in 0..request.queries.len() {
-            let found = self.answer(&mut request, nth, slots.as_ref())?;
+        for query in request.queries {
+            let found = self.answer(query, slots.as_ref(), request.include_attributes)?;
             budget.take(&found)?;
             hits.push(found);
         }
@@ -133,17 +129,15 @@ impl GroupRead {
     }
 
     /// Answers one of the queries.
-    fn answer(&self, request: &mut SearchGroupRequest, nth: usize, slots: Option<&SlotSet>) -> ApiResult<GroupHits> {
+    fn answer(&self, query: GroupQuery, slots: Option<&SlotSet>, attributes: bool) -> ApiResult<GroupHits> {
         self.check_deadline()?;
-        let (uid, begun) = (self.target.collection_uid, Instant::now());
-        let mut embedding = vector::from_bytes(&request.queries[nth]).map_err(|e| ApiError::field("queries", e))?;
-        vector::normalise(&mut embedding, self.target.dimension as usize)
+        let (uid, begun) = (self.header.collection_uid, Instant::now());
+        let mut embedding = vector::from_bytes(&query.embedding).map_err(|e| ApiError::field("queries", e))?;
+        vector::normalise(&mut embedding, self.header.dimension as usize)
             .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
-        let filter = request.filters.get_mut(nth).map(std::mem::take).filter(|filter| filter.condition.is_some());
-        let filter = self.without_expired(filter);
-        let by = request.group_by.get(nth).filter(|by| !by.attribute.is_empty());
-        let (k, attributes) = (request.k[nth] as usize, request.include_attributes);
-        let accuracy = request.accuracy.get(nth).copied().unwrap_or(1.0);
+        let filter = self.without_expired(query.filter.filter(|filter| filter.condition.is_some()));
+        let by = query.group_by.as_ref().filter(|by| !by.attribute.is_empty());
+        let (k, accuracy) = (query.k as usize, query.accuracy.unwrap_or(1.0));
         let filter = filter.as_ref();
         let query = ImageQuery { embedding: &embedding, k, accuracy, filter, slots, attributes };
         let found = match by {
@@ -166,7 +160,7 @@ impl GroupRead {
 
     /// `filter`, and not expired.
     pub(super) fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
-        self.state.without_expired(self.target.collection_uid, filter, Expiry::of(&self.target).as_ref())
+        self.state.without_expired(self.header.collection_uid, filter, Expiry::of(&self.header).as_ref())
     }
 
     /// Fails if the deadline has passed, so that abandoned work ends.
@@ -178,7 +172,7 @@ impl GroupRead {
     /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
     pub(super) fn error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(error, StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }));
-        if is_damage && self.node.note_read_damage(self.target.group_id, &error) {
+        if is_damage && self.node.note_read_damage(self.header.group_id, &error) {
             return ApiError::new(Reason::GroupUnavailable, format!("this replica is damaged: {error}"));
         }
         error.into()

@@ -17,7 +17,7 @@ mod rejoin;
 mod repair;
 mod replica_safety;
 mod retry_window;
-pub(crate) mod slots;
+mod slots;
 mod stores;
 
 use std::collections::{BTreeMap, HashMap};
@@ -39,12 +39,13 @@ use local_replicas::LocalReplicas;
 use recall::RecallSampler;
 use stores::Stores;
 
-use crate::config::{ShardConfig, cores};
+use crate::config::ShardConfig;
 use crate::group::state_machine::StateError;
 use crate::group::{AddressBook, GroupError, GroupHost, Replica};
 use crate::images::{ImageState, Preloads};
 use crate::metadata::MetadataStateMachine;
 pub(crate) use crate::runtime::blocking;
+use crate::runtime::cores;
 use crate::store::{Store, StoreError};
 use omma_encoder::Encoder;
 
@@ -191,12 +192,12 @@ impl Node {
     }
 
     /// This node's replica of a shard group.
-    pub(crate) fn shard(&self, group: GroupId) -> Option<LocalReplica> {
+    pub(crate) fn local_replica(&self, group: GroupId) -> Option<LocalReplica> {
         self.shards.read().get(&group).cloned()
     }
 
     /// All of this node's replicas of shard groups.
-    pub(crate) fn shards(&self) -> Vec<LocalReplica> {
+    pub(crate) fn local_replicas(&self) -> Vec<LocalReplica> {
         let mut all: Vec<LocalReplica> = self.shards.read().values().cloned().collect();
         all.sort_by_key(|s| s.replica.group());
         all
@@ -204,7 +205,7 @@ impl Node {
 
     /// The replica of the metadata group, then those of shard groups.
     fn replicas(&self) -> Vec<Replica> {
-        let shards = self.shards().into_iter().map(|shard| shard.replica);
+        let shards = self.local_replicas().into_iter().map(|shard| shard.replica);
         std::iter::once(self.metadata_replica.clone()).chain(shards).collect()
     }
 

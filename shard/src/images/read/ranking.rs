@@ -1,0 +1,229 @@
+//! Searches of one collection: the index returns candidates, and their exact embeddings rank them.
+//!
+//! A search has three steps: candidates, their ranking, and the hits. The first two are repeated with more candidates if
+//! these do not suffice. All three are repeated if records changed meanwhile: see [`super::optimistic`].
+//!
+//! Embeddings come from [`super::record_cache`], which may still have removed records. While nothing is removed, this is
+//! harmless, because all candidates of the index exist. If something was removed during a search, the search checks in the
+//! store that its hits exist.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_common::slot::{SLOTS, SlotSet, slot_of};
+use omma_common::topk::{Ranked, TopK};
+use omma_proto::internal::v1::GroupHit;
+use omma_proto::v1::Filter;
+use prost::Message;
+
+use super::optimistic::CollectionView;
+use super::record_cache::CachedRecord;
+use crate::group::state_machine::StateError;
+use crate::images::colours::without_colours;
+use crate::images::persist::keys::{self, RecordKey};
+use crate::images::persist::records::record;
+use crate::images::replica_data::ReplicaData;
+use crate::images::state::ImageState;
+use omma_index::attributes::Selection;
+use omma_index::{AllowList, Candidate, SearchOptions, dot};
+
+/// What to search for in a collection.
+#[derive(Debug, Clone, Copy)]
+pub struct ImageQuery<'a> {
+    /// The hits are the images nearest to this embedding of unit length.
+    pub embedding: &'a [f32],
+    /// Number of hits.
+    pub k: usize,
+    /// Factor for the number of candidates that a search of the graph keeps. More candidates find more, and take longer.
+    pub accuracy: f32,
+    /// Only images that satisfy this filter.
+    pub filter: Option<&'a Filter>,
+    /// Only images in these slots, as a part of a search of all slots; `None`: all slots that the group serves.
+    pub slots: Option<&'a SlotSet>,
+    /// Whether hits contain their attributes.
+    pub attributes: bool,
+}
+
+impl ImageState {
+    /// The images that `query` finds in collection `uid`, the nearest first; none if nothing was ever put there. Their
+    /// scores are computed from the f32 embeddings, so they are the same on every replica. Fails if the group does not
+    /// serve all slots of `query`.
+    pub fn search_in(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
+        let hits = self.search_with_colours(uid, query)?.into_iter();
+        Ok(hits.map(|hit| GroupHit { attributes: without_colours(hit.attributes), ..hit }).collect())
+    }
+
+    /// As [`ImageState::search_in`], with the colours among the attributes.
+    pub(super) fn search_with_colours(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
+        let mut read = self.read(uid, query.slots);
+        while let Some(view) = read.attempt()? {
+            let mut search = NearestSearch { view: &view, query, removals: 0, raced: false };
+            let best = search.best()?;
+            let hits = search.hits(best)?;
+            if view.is_consistent(search.raced) {
+                return Ok(hits);
+            }
+        }
+        Ok(Vec::new())
+    }
+}
+
+/// A candidate with its exact score.
+struct ScoredRecord {
+    key: RecordKey,
+    score: f32,
+    record: Arc<CachedRecord>,
+}
+
+impl Ranked for ScoredRecord {
+    type Id = str;
+    fn score(&self) -> f32 {
+        self.score
+    }
+    fn id(&self) -> &str {
+        &self.record.id
+    }
+}
+
+/// Largest difference between two sums of the same products in different order.
+const SUM_TOLERANCE: f32 = 1e-5;
+
+/// Most candidates that a search reads because their scores are equal, or too close for the index to tell apart. Among
+/// more, the index chooses by age, and not by id.
+const MAX_TIED_CANDIDATES: usize = 10_000;
+
+/// What the index found.
+struct Candidates {
+    found: Vec<Candidate>,
+    /// The records that satisfied the filter, if the search has one.
+    selection: Option<Selection>,
+}
+
+/// One attempt at a search for the nearest images.
+struct NearestSearch<'a> {
+    view: &'a CollectionView<'a>,
+    query: &'a ImageQuery<'a>,
+    /// The version of the replica's removals before the latest candidates were found.
+    removals: u64,
+    /// Whether a record was removed since, so that the record that replaced it may be missing.
+    raced: bool,
+}
+
+impl NearestSearch<'_> {
+    /// The best records, the nearest first. Asks the index for more and more candidates until they suffice.
+    fn best(&mut self) -> Result<Vec<ScoredRecord>, StateError> {
+        let mut count = self.query.k;
+        loop {
+            (self.removals, self.raced) = (self.view.data.removals.now(), false);
+            let candidates = self.candidates(count)?;
+            if let Some(best) = self.rank(candidates, count)? {
+                return Ok(best);
+            }
+            let more = count.saturating_mul(4).max(16);
+            count = if count < MAX_TIED_CANDIDATES { more.min(MAX_TIED_CANDIDATES) } else { more };
+        }
+    }
+
+    /// Up to `k` candidates from the index.
+    fn candidates(&self, k: usize) -> Result<Candidates, StateError> {
+        let (collection, ImageQuery { accuracy, filter, slots, .. }) = (&self.view.collection, *self.query);
+        // The coordinator merges the best hits of all groups, and this group has only a part of the images: a hash
+        // spreads them evenly over slots. While its index also has images of other slots, the size of that part is
+        // unknown.
+        let slots = slots.filter(|_| self.view.only.is_none());
+        let part = slots.map_or(1.0, |slots| slots.len() as f64 / f64::from(SLOTS));
+        let search = |selection: Option<&Selection>| {
+            let allowed = selection.map(|selection| selection as &dyn AllowList);
+            collection
+                .index
+                .search_with(self.query.embedding, &SearchOptions { k, accuracy, corpus_share: part, allowed })
+        };
+        if let Some(filter) = filter {
+            let selection = collection.attributes.read().select(filter);
+            return Ok(Candidates { found: search(Some(&selection))?, selection: Some(selection) });
+        }
+        let image_count = collection.attributes.read().len();
+        let found = search(None)?;
+        if found.len() >= k.min(image_count) || self.view.blocks_changes() {
+            return Ok(Candidates { found, selection: None });
+        }
+        // If very many embeddings are nearly equal, the graph may not be connected, and a search finds only one component.
+        // So compare all images.
+        let all = collection.attributes.read().select(&Filter::default());
+        let mut found = search(Some(&all))?;
+        // Images that were replaced meanwhile have new records, which `all` lacks.
+        let seen: HashSet<RecordKey> = found.iter().map(|candidate| candidate.key).collect();
+        found.extend(search(None)?.into_iter().filter(|candidate| !seen.contains(&candidate.key)));
+        Ok(Candidates { found, selection: None })
+    }
+
+    /// Ranks up to `count` candidates by their stored embeddings. `None` if the index has more and they are needed: too
+    /// many of these are in slots that are not requested, or even the last one may be as good as a hit.
+    fn rank(&mut self, candidates: Candidates, count: usize) -> Result<Option<Vec<ScoredRecord>>, StateError> {
+        let CollectionView { data, collection, only, .. } = self.view;
+        let (mut in_other_slots, mut errors_are_bounded) = (false, true);
+        let mut top = TopK::new(self.query.k);
+        let Candidates { found: candidates, selection } = candidates;
+        let is_all = candidates.len() < count;
+        let last = candidates.iter().map(|candidate| candidate.score + candidate.error).reduce(f32::min);
+        for candidate in candidates {
+            // Skips candidates that cannot be among the best. One whose score equals the worst can be, by its id.
+            if errors_are_bounded && top.floor().is_some_and(|worst| candidate.score + candidate.error < worst) {
+                continue;
+            }
+            let key = candidate.key;
+            let Some(record) = data.record_reader.get(collection.uid, key)? else {
+                self.raced |= was_removed(data, key);
+                continue;
+            };
+            if only.as_ref().is_some_and(|only| !only.contains(slot_of(&record.id))) {
+                in_other_slots = true;
+                continue;
+            }
+            let score = dot(self.query.embedding, &record.embedding);
+            // The errors of 8-bit quantization have no strict bound. If one candidate exceeds its stated error, others of
+            // this query may, too, and none is skipped any more.
+            errors_are_bounded &= (score - candidate.score).abs() <= candidate.error + SUM_TOLERANCE;
+            top.push(ScoredRecord { key, score, record });
+        }
+        self.raced |= selection.is_some_and(|selection| collection.attributes.read().has_lost_of(&selection));
+        let needs_more = match top.floor() {
+            Some(worst) => count < MAX_TIED_CANDIDATES && last.is_some_and(|last| last >= worst),
+            None => in_other_slots,
+        };
+        Ok((is_all || !needs_more).then(|| top.into_sorted()))
+    }
+
+    /// The hits for the best records, with their attributes if the query asks for them.
+    fn hits(&mut self, best: Vec<ScoredRecord>) -> Result<Vec<GroupHit>, StateError> {
+        let (data, collection) = (self.view.data, &self.view.collection);
+        let (mut hits, mut bytes) = (Vec::with_capacity(best.len()), 0);
+        let unchanged = data.removals.is_unchanged_since(self.removals);
+        for ScoredRecord { key, score, record: cached } in best {
+            let mut attributes = BTreeMap::new();
+            if self.query.attributes || !unchanged {
+                let Some(stored) = record(&data.table, collection.uid, key)? else {
+                    self.raced |= was_removed(data, key);
+                    continue;
+                };
+                if self.query.attributes {
+                    // Checked before the next record is read: there may be a thousand.
+                    bytes += stored.encoded_len();
+                    if bytes > MAX_MESSAGE_BYTES {
+                        return Err(StateError::TooLarge);
+                    }
+                    attributes = stored.attributes;
+                }
+            }
+            hits.push(GroupHit { id: cached.id.clone(), score, attributes });
+        }
+        Ok(hits)
+    }
+}
+
+/// Whether a record that the store lacks was replaced or deleted just now. Otherwise it is not applied yet, and the search
+/// may ignore it.
+fn was_removed(data: &ReplicaData, key: RecordKey) -> bool {
+    keys::index_of(key) <= data.applied()
+}

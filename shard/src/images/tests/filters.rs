@@ -1,0 +1,209 @@
+//! Compares filtered searches with brute force: random histories, restarts, checkpoints, snapshots, and images that are
+//! replaced meanwhile. Seeds are printed; set `OMMA_SEED` to repeat one.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use omma_common::topk::rank;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DeleteRecords, PutRecord, PutRecords};
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::filter::Condition;
+use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::{DIMENSION, UID, apply, open, seed, unit, until};
+use crate::group::state_machine::StateMachine;
+use crate::images::ImageState;
+use crate::random_attributes::{attributes, filter};
+use omma_index::attributes::matches;
+use omma_index::dot;
+
+type Attributes = BTreeMap<String, AttributeValue>;
+
+const K: usize = 5;
+
+/// The first log entries have no create time, as in old versions.
+const ENTRIES_WITHOUT_TIME: u64 = 100;
+
+fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
+    let record = |(id, v, attributes): &(String, Vec<f32>, Attributes)| PutRecord {
+        id: id.clone(),
+        embedding: omma_common::vector::to_bytes(v),
+        attributes: attributes.clone(),
+        ..PutRecord::default()
+    };
+    let records = items.iter().map(record).collect();
+    Command::Put(PutRecords { dimension: DIMENSION as u32, records, put_micros, ..PutRecords::default() })
+}
+
+/// A random history and the expected state.
+pub(super) struct History {
+    pub(super) rng: StdRng,
+    index: u64,
+    pub(super) model: BTreeMap<String, (Vec<f32>, Attributes)>,
+    /// Orders images by when they were first stored.
+    pub(super) created: BTreeMap<String, i64>,
+}
+
+impl History {
+    pub(super) fn new() -> Self {
+        Self { rng: StdRng::seed_from_u64(seed()), index: 0, model: BTreeMap::new(), created: BTreeMap::new() }
+    }
+
+    pub(super) fn run(&mut self, state: &ImageState, steps: usize) {
+        self.log(steps).into_iter().for_each(|(index, command)| drop(apply(state, index, command)));
+    }
+
+    fn log(&mut self, steps: usize) -> Vec<(u64, Command)> {
+        (0..steps).map(|_| self.next()).collect()
+    }
+
+    fn next(&mut self) -> (u64, Command) {
+        self.index += 1;
+        let ids: Vec<String> =
+            (0..self.rng.random_range(1..8)).map(|_| format!("i{}", self.rng.random_range(0..300))).collect();
+        if self.rng.random_bool(0.2) {
+            ids.iter().for_each(|id| drop((self.model.remove(id), self.created.remove(id))));
+            return (self.index, Command::Delete(DeleteRecords { ids, ..Default::default() }));
+        }
+        let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng), attributes(&mut self.rng))).collect();
+        self.model.extend(items.iter().cloned().map(|(id, v, attributes)| (id, (v, attributes))));
+        let now = if self.index <= ENTRIES_WITHOUT_TIME { 0 } else { 1_700_000_000_000_000 + 1000 * self.index as i64 };
+        for (position, (id, _, _)) in (0..).zip(&items) {
+            match now {
+                0 => drop(self.created.insert(id.clone(), (self.index as i64) << 12 | position)),
+                now => drop(self.created.entry(id.clone()).or_insert(now + position)),
+            }
+        }
+        (self.index, put(&items, now))
+    }
+
+    /// Each answer must equal the result of checking every image.
+    fn check(&mut self, state: &ImageState) {
+        for i in 0..30 {
+            let (query, filter) = (unit(&mut self.rng), filter(&mut self.rng, i % 3));
+            let satisfying = self.model.iter().filter(|(_, (_, attributes))| matches(&filter, attributes));
+            let mut want: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(&query, v), id)).collect();
+            want.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
+            want.truncate(K);
+            let hits = state.search_where(UID, &query, K, Some(&filter), true).unwrap();
+            let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
+            assert_eq!(got, want, "{filter:?}");
+            assert!(hits.iter().all(|hit| hit.attributes == self.model[&hit.id].1));
+        }
+    }
+}
+
+#[test]
+fn equals_brute_force_also_after_restarts() {
+    let (dir, mut history) = (tempfile::tempdir().unwrap(), History::new());
+    for _ in 0..3 {
+        let state = open(&dir);
+        history.check(&state);
+        history.run(&state, 150);
+        history.check(&state);
+        until("the graph has all images", || state.stats().unindexed == 0);
+        history.check(&state);
+        state.flush().unwrap();
+    }
+}
+
+#[test]
+fn a_snapshot_includes_the_attributes() {
+    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (leader, follower, mut history) = (open(&from), open(&to), History::new());
+    history.run(&leader, 300);
+    let (raft, chunks) = leader.snapshot().unwrap();
+    let later = history.log(150);
+    later.iter().for_each(|(index, command)| drop(apply(&leader, *index, command.clone())));
+    follower.install(raft, chunks).unwrap();
+    later.into_iter().for_each(|(index, command)| drop(apply(&follower, index, command)));
+    history.check(&follower);
+    follower.flush().unwrap();
+    drop(follower);
+    history.check(&open(&to));
+}
+
+fn integer(n: i64) -> AttributeValue {
+    AttributeValue { kind: Some(Kind::IntegerValue(n)) }
+}
+
+fn numbered(n: i64) -> Attributes {
+    Attributes::from([("n".to_owned(), integer(n))])
+}
+
+fn n_is(n: i64) -> Filter {
+    let condition = EqualsCondition { attribute: "n".into(), value: Some(integer(n)) };
+    Filter { condition: Some(Condition::Equals(condition)) }
+}
+
+/// Restarts from a checkpoint, and from one that is damaged.
+#[test]
+fn restarts_from_a_checkpoint_of_any_kind() {
+    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let state = open(&dir);
+    let items: Vec<_> = (0..4_000).map(|i| (format!("i{i}"), unit(&mut rng), numbered(i % 40))).collect();
+    for (index, chunk) in (1..).zip(items.chunks(100)) {
+        apply(&state, index, put(chunk, 0));
+    }
+    until("a checkpoint is written", || state.stats().checkpoint > 0);
+    until("the graph has all images", || state.stats().unindexed == 0);
+    // After the checkpoint, one image is deleted, one changes and one is new.
+    apply(&state, 41, Command::Delete(DeleteRecords { ids: vec!["i3".into()], ..Default::default() }));
+    apply(
+        &state,
+        42,
+        put(&[("i43".into(), items[43].1.clone(), numbered(4)), ("new".into(), items[0].1.clone(), numbered(3))], 0),
+    );
+    state.flush().unwrap();
+    drop(state);
+
+    let expect = |what: &str| {
+        let state = open(&dir);
+        let found = |n: i64| {
+            let hits = state.search_where(UID, &items[0].1, 1000, Some(&n_is(n)), false).unwrap();
+            let mut ids: Vec<_> = hits.into_iter().map(|hit| hit.id).collect();
+            ids.sort();
+            ids
+        };
+        let of = |n: usize| (n..4_000).step_by(40).map(|i| format!("i{i}"));
+        let sorted =
+            |ids: Vec<String>| BTreeMap::from_iter(ids.into_iter().map(|id| (id, ()))).into_keys().collect::<Vec<_>>();
+        let threes = of(3).filter(|id| !["i3", "i43"].contains(&id.as_str())).chain(["new".to_owned()]);
+        assert_eq!(found(3), sorted(threes.collect()), "{what}");
+        assert_eq!(found(4), sorted(of(4).chain(["i43".to_owned()]).collect()), "{what}");
+        assert_eq!(found(5), sorted(of(5).collect()), "{what}");
+    };
+    expect("from the checkpoint");
+    crate::images::persist::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
+    expect("from a damaged one");
+}
+
+/// An image that always satisfies the filter is found whatever else changes; one that no longer satisfies it is not.
+#[test]
+fn searches_never_miss_an_image_that_is_being_replaced() {
+    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let state = open(&dir);
+    let target = unit(&mut rng);
+    let colours = |n: i64| Attributes::from([("n".to_owned(), integer(1)), ("other".to_owned(), integer(n))]);
+    apply(&state, 1, put(&[("target".into(), target.clone(), colours(0))], 0));
+    let stop = AtomicBool::new(false);
+    std::thread::scope(|threads| {
+        for _ in 0..2 {
+            threads.spawn(|| {
+                while !stop.load(Ordering::Relaxed) {
+                    let hits = state.search_where(UID, &target, 3, Some(&n_is(1)), true).unwrap();
+                    assert_eq!(hits.len(), 1);
+                    assert_eq!(hits[0].id, "target");
+                    assert!(state.search_where(UID, &target, 3, Some(&n_is(2)), true).unwrap().is_empty());
+                }
+            });
+        }
+        for index in 2..1200 {
+            apply(&state, index, put(&[("target".into(), target.clone(), colours(index as i64))], 0));
+        }
+        stop.store(true, Ordering::Relaxed);
+    });
+}
