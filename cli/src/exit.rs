@@ -6,9 +6,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use omma_client::{ClientError, Origin};
+use omma_sync::{SyncError, is_unavailable};
 use tonic::Code;
 
-use crate::backup::StoreError;
+use crate::store::StoreError;
 
 /// Printed at the end of `omma --help`.
 pub(crate) const EXIT_CODES: &str = "\
@@ -83,18 +84,18 @@ impl CliError {
     }
 }
 
-pub(crate) fn is_unavailable(error: &ClientError) -> bool {
-    error.origin() == Origin::Transport || matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded)
-}
-
-/// The innermost cause. The outer errors only say that there is one.
-pub(crate) fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
-    std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error).to_string()
-}
-
-/// The outermost error of this type among `error` and its causes.
-pub(crate) fn find<'a, T: std::error::Error + 'static>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a T> {
-    std::iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
+impl From<SyncError> for CliError {
+    fn from(error: SyncError) -> Self {
+        match error {
+            SyncError::Usage(text) => Self::Usage(text),
+            SyncError::Client(error) => Self::Client(error),
+            SyncError::Store(error) => Self::Store(error),
+            SyncError::Failed(text) => Self::Failed(text),
+            SyncError::Incomplete(failed) => Self::Some(failed),
+            SyncError::Interrupted => Self::Interrupted,
+            SyncError::Observer(error) => error.downcast().map_or_else(|e| Self::Failed(e.to_string()), |own| *own),
+        }
+    }
 }
 
 /// Does blocking work on a thread of its own. `what` begins the sentence "… was interrupted".
@@ -125,5 +126,6 @@ mod tests {
         assert_eq!(CliError::Client(tonic::Status::not_found("x").into()).code(), 1);
         assert_eq!((io(ErrorKind::BrokenPipe).code(), io(ErrorKind::StorageFull).code()), (0, 1));
         assert_eq!((CliError::Some(3).code(), CliError::Interrupted.code()), (1, 130));
+        assert_eq!(CliError::from(SyncError::Observer(io(ErrorKind::BrokenPipe).into())).code(), 0);
     }
 }

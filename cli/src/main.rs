@@ -4,13 +4,12 @@
 
 mod args;
 mod backup;
+mod command_line;
 mod commands;
 mod demo;
 mod eval;
 mod exit;
-mod http_client;
 mod hub;
-mod indexing;
 mod json;
 mod output;
 mod processes;
@@ -19,21 +18,23 @@ mod runtime_library;
 mod samples;
 mod sheet;
 mod table;
-mod text;
 
 use std::process::ExitCode;
 
+use command_line::{Cli, Command};
+use omma_cli_common::{causes, http_client, store, text};
+
 fn main() -> ExitCode {
-    let cli = args::Cli::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let cli = Cli::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
     let built = match cli.command {
-        args::Command::Serve(_) | args::Command::Shard(_) => omma_shard::runtime(),
+        Command::Serve(_) | Command::Shard(_) => omma_shard::runtime(),
         _ => tokio::runtime::Builder::new_multi_thread().enable_all().build(),
     };
     let runtime = match built {
         Ok(runtime) => runtime,
         Err(error) => return exit::report(&exit::CliError::io("start the runtime")(error)),
     };
-    let outcome = runtime.block_on(commands::run(cli));
+    let outcome = runtime.block_on(command_line::run(cli));
     // A blocking read that nobody waits for any more must not hold the process.
     runtime.shutdown_background();
     match outcome {

@@ -11,7 +11,7 @@ use omma_common::shutdown::Shutdown;
 use omma_common::telemetry::{Telemetry, TelemetryArgs};
 use tokio::net::TcpListener;
 
-use crate::commands::serve::EncoderArgs;
+use crate::args::EncoderArgs;
 use crate::exit::CliError;
 
 /// Flags of omma-shard. Each of `peers`, the nodes that form the cluster, has a replica of each group.

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::layout::MANIFEST;
 use super::part::Part;
 use super::settings::Settings;
-use super::store::Store;
 use crate::exit::CliError;
+use crate::store::Store;
+use crate::store::layout::MANIFEST;
 
 pub(crate) const FORMAT: u32 = 1;
 
@@ -134,7 +134,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::backup::{BackupLocation, Purpose};
+    use crate::store::{BackupLocation, Purpose};
 
     /// As the first version wrote it.
     fn first_version() -> Value {

@@ -1,7 +1,5 @@
 //! `omma backup` and `omma restore`: copy collections to a folder or an object store, and into any cluster.
 
-mod layout;
-mod location;
 mod manifest;
 mod part;
 mod read;
@@ -9,7 +7,7 @@ mod restore;
 mod send;
 mod series;
 mod settings;
-mod store;
+mod summary;
 mod take;
 
 use std::num::NonZeroUsize;
@@ -17,16 +15,16 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use omma_client::Omma;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::commands::Context;
 use crate::exit::CliError;
+use crate::store::{BackupLocation, Purpose, Store};
 use crate::text::count;
-pub(crate) use location::{BackupLocation, is_bucket};
 use manifest::{GroupManifest, Manifest};
 pub(crate) use restore::{RestoreArgs, run as run_restore};
 use series::Origin;
-pub(crate) use store::{ObjectInfo, Purpose, Store, StoreError, other_endpoint};
+use summary::Summary;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true))]
@@ -49,12 +47,6 @@ pub(crate) struct BackupArgs {
     /// deleted when nothing was written to them for a day.
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
-}
-
-/// What a finished backup has, for programs and for people.
-struct Summary {
-    json: Value,
-    text: String,
 }
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {

@@ -8,8 +8,8 @@ use omma_client::proto::BackupImage;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::store::{Store, Upload};
 use crate::exit::CliError;
+use crate::store::{Store, Upload};
 
 const MAGIC: &[u8; 8] = b"ommabak\x01";
 /// Largest accepted part. A part is closed as soon as it has 64 MiB.
@@ -136,9 +136,9 @@ pub(crate) fn images(
 
 #[cfg(test)]
 mod tests {
-    use super::super::location::BackupLocation;
-    use super::super::store::Purpose;
     use super::*;
+    use crate::store::BackupLocation;
+    use crate::store::Purpose;
 
     fn image(n: u8) -> BackupImage {
         BackupImage { id: format!("i{n}"), embedding: vec![n; 8], ..BackupImage::default() }

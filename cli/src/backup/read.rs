@@ -2,16 +2,16 @@
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
-use omma_client::proto::{Collection, GroupBackup};
+use omma_client::proto::{BeginBackupResponse, Collection, GroupBackup};
 use omma_common::error::Reason;
 use prost::Message;
 
-use super::layout;
 use super::manifest::{self, FORMAT, GroupManifest};
 use super::part::{self, PartWriter, SetDigest};
-use super::store::Store;
 use crate::exit::CliError;
 use crate::output::note;
+use crate::store::Store;
+use crate::store::layout;
 
 /// Most snapshots of one group that a backup tries before it gives up.
 const MAX_ATTEMPTS: usize = 5;
@@ -77,7 +77,7 @@ impl Source<'_> {
 
     async fn new_snapshot(&self, group: u32) -> Result<GroupBackup, CliError> {
         let begun = self.omma.begin_backup(&self.collection.name, &[group]).await?;
-        super::take::check_same(&begun, self.cluster_id, self.collection)?;
+        check_same(&begun, self.cluster_id, self.collection)?;
         let snapshot = begun.group_backups.into_iter().next().filter(|_| begun.map_epoch == self.map_epoch);
         snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
     }
@@ -128,4 +128,16 @@ impl Source<'_> {
         manifest::write(self.store, &layout::group_manifest(group_id), &group).await?;
         Ok(group)
     }
+}
+
+/// Checks that snapshots are of `collection`, and not of another one that has its name by now.
+pub(super) fn check_same(
+    begun: &BeginBackupResponse,
+    cluster_id: &str,
+    collection: &Collection,
+) -> Result<(), CliError> {
+    if begun.cluster_id == cluster_id && begun.collection.as_ref().is_some_and(|now| now.uid == collection.uid) {
+        return Ok(());
+    }
+    Err(CliError::Failed(format!("{:?} is no longer the collection that the backup began with", collection.name)))
 }

@@ -9,14 +9,15 @@ use omma_client::proto::Collection;
 use omma_common::error::Reason;
 use serde_json::{Value, json};
 
-use super::layout::{self, MANIFEST};
-use super::location::BackupLocation;
 use super::manifest::{self, ClusterManifest, Finished, Manifest};
-use super::store::{Purpose, Store};
+use super::summary::Summary;
 use super::take::open_member;
-use super::{Summary, send, series};
+use super::{send, series};
 use crate::commands::Context;
 use crate::exit::CliError;
+use crate::store::BackupLocation;
+use crate::store::layout::{self, MANIFEST};
+use crate::store::{Purpose, Store};
 use crate::text::{count, thousands};
 
 #[derive(Debug, Args)]

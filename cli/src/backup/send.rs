@@ -9,12 +9,12 @@ use omma_client::proto::{BackupImage, Collection};
 use omma_common::error::Reason;
 use prost::Message;
 
-use super::layout::MANIFEST;
 use super::manifest::Manifest;
 use super::part::{self, Part, SetDigest};
-use super::store::Store;
 use crate::exit::CliError;
 use crate::progress;
+use crate::store::Store;
+use crate::store::layout::MANIFEST;
 
 /// Limits of one request.
 const CALL_IMAGES: usize = 256;

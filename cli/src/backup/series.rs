@@ -8,11 +8,11 @@ use std::time::{Duration, SystemTime};
 use omma_client::proto::BeginBackupResponse;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{self, MANIFEST, ORIGIN};
 use super::manifest::{self, FORMAT};
-use super::store::{ObjectInfo, Purpose, Store};
 use crate::exit::CliError;
 use crate::output::note;
+use crate::store::layout::{self, MANIFEST, ORIGIN};
+use crate::store::{ObjectInfo, Purpose, Store};
 
 /// An unfinished backup may still be running until nothing was written to it for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);

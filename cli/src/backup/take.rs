@@ -8,15 +8,15 @@ use omma_client::{ClientError, Omma};
 use omma_common::error::Reason;
 use tokio::time::{Instant, sleep};
 
-use super::layout::{self, MANIFEST};
 use super::manifest::{self, ClusterManifest, FORMAT, Finished, GroupManifest, Manifest};
 use super::part::{self, SetDigest};
-use super::read::Source;
+use super::read::{Source, check_same};
 use super::settings::Settings;
-use super::store::{Purpose, Store};
 use crate::exit::CliError;
 use crate::output::note;
 use crate::progress;
+use crate::store::layout::{self, MANIFEST};
+use crate::store::{Purpose, Store};
 use crate::text::count;
 
 /// How long a backup waits for slots that move, and the pause between its tries.
@@ -83,18 +83,6 @@ pub(super) async fn collection(omma: &Omma, store: &Store, begun: BeginBackupRes
     }
     manifest::finish(store, &whole).await?;
     Ok(whole)
-}
-
-/// Checks that snapshots are of `collection`, and not of another one that has its name by now.
-pub(super) fn check_same(
-    begun: &BeginBackupResponse,
-    cluster_id: &str,
-    collection: &Collection,
-) -> Result<(), CliError> {
-    if begun.cluster_id == cluster_id && begun.collection.as_ref().is_some_and(|now| now.uid == collection.uid) {
-        return Ok(());
-    }
-    Err(CliError::Failed(format!("{:?} is no longer the collection that the backup began with", collection.name)))
 }
 
 /// Backs up the collections and aliases that exist now, one collection after another. Keeps the collections that an

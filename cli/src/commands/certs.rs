@@ -105,7 +105,7 @@ mod tests {
     fn servers_accept_the_files_and_the_authority_is_kept() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
-        let global = <crate::args::Cli as clap::Parser>::parse_from(["omma", "status"]).global;
+        let global = <crate::command_line::Cli as clap::Parser>::parse_from(["omma", "status"]).global;
         let context = Context { global, output: Output { json: false } };
         let args = || CertsArgs { folder: folder.path().to_owned(), hosts: vec!["localhost".into()], days: 1 };
         run(&context, args()).unwrap();

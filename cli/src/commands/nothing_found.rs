@@ -1,6 +1,5 @@
 //! Explains why a search found nothing, with a few more searches.
 
-use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
@@ -9,6 +8,7 @@ use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
 use crate::exit::CliError;
 use crate::json;
 use crate::output::note;
+use crate::text::class;
 
 /// Most attributes to check.
 const ATTRIBUTES: usize = 8;
@@ -112,16 +112,6 @@ fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Opti
     let other = stored.all(|stored| class(stored) != Some(wanted));
     let (is, example) = (class(example)?, json::attribute(example));
     other.then(|| format!("{attribute} is {is} here, such as {example}, which cannot be compared with {wanted}."))
-}
-
-/// Name of the types that compare with `value`.
-pub(super) fn class(value: &AttributeValue) -> Option<&'static str> {
-    Some(match value.kind.as_ref()? {
-        Kind::StringValue(_) | Kind::StringListValue(_) => "a text",
-        Kind::IntegerValue(_) | Kind::FloatValue(_) => "a number",
-        Kind::BoolValue(_) => "a bool",
-        Kind::TimestampValue(_) => "a time",
-    })
 }
 
 #[cfg(test)]

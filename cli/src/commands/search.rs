@@ -10,12 +10,12 @@ use omma_client::{SearchOptions, filter, query};
 use omma_common::error::Reason;
 use omma_common::limits::{DEFAULT_K, MAX_K};
 use omma_common::models::SENTENCES_ADVICE;
+use omma_sync::{Limits, scale_to_fit};
 use serde_json::json;
 
 use super::{Context, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
-use crate::indexing::{Limits, scale_to_fit};
 use crate::json;
 use crate::table::Table;
 use crate::text::{duration, proto_duration};

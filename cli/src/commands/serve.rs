@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::Context;
 use super::model::fetch_if_recommended;
+use crate::args::EncoderArgs;
 use crate::exit::CliError;
 use crate::output::{Output, note};
 use crate::processes::{bind, coordinator_flags, given, run_coordinator, run_shard, shard_flags, telemetry};
@@ -114,22 +115,6 @@ impl SecurityArgs {
         flags.extend(given(&[("--jwt-issuer", &access.jwt_issuer), ("--jwt-audience", &access.jwt_audience)]));
         flags
     }
-}
-
-/// Settings of the encoder.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct EncoderArgs {
-    /// A model's name, such as siglip2, which understands sentences; or a model's folder; or efficientnet-lite0-512: the
-    /// built-in model with embeddings that take less than half of the memory. The models of `omma model list` are
-    /// downloaded once; `omma model get` fetches others. If left out: the built-in model.
-    #[arg(long, value_name = "NAME|FOLDER", env = "OMMA_MODEL")]
-    pub(crate) model: Option<PathBuf>,
-    /// Device that runs the model: auto, cpu, or cuda:N.
-    #[arg(long, default_value = "auto")]
-    pub(crate) device: String,
-    /// The ONNX Runtime library. If left out: OMMA_ONNXRUNTIME, or else a copy that is downloaded from PyPI once.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) onnxruntime: Option<PathBuf>,
 }
 
 impl EncoderArgs {

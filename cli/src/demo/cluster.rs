@@ -11,7 +11,7 @@ use omma_common::telemetry::DEFAULT_FILTER;
 use tokio::time::Instant;
 
 use super::child::ServerProcess;
-use crate::commands::serve::EncoderArgs;
+use crate::args::EncoderArgs;
 use crate::exit::CliError;
 use crate::processes::{coordinator_flags, shard_flags};
 

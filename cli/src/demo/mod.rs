@@ -1,6 +1,7 @@
 //! `omma demo`: runs a cluster on this machine, stores pictures, searches by sentences and with altered copies, and kills
 //! a node.
 
+mod attributes;
 mod child;
 mod cluster;
 mod outage;
@@ -15,26 +16,19 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
-use omma_client::attributes::{integer, string};
 use omma_common::shutdown::Shutdown;
+use omma_sync::{AttributesById, Failure, PictureFile, Tally, list_pictures};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::args::EncoderArgs;
 use crate::commands::Context;
-use crate::commands::serve::EncoderArgs;
 use crate::exit::{CliError, blocking};
-use crate::indexing::attributes::{Attributes, AttributesById};
-use crate::indexing::films::Ffmpeg;
-use crate::indexing::former_ids::FormerIds;
-use crate::indexing::index_record::IndexRecord;
-use crate::indexing::origin::Origin;
-use crate::indexing::{
-    Failure, FileSelection, Inputs, PictureFile, RecordTrust, Settings, Tally, index, list_selected,
-};
 use crate::progress;
 use crate::samples::{Pictures, samples};
 use crate::sheet::Sheet;
 use crate::text::{count, duration};
+use attributes::attributes;
 use cluster::{Cluster, GROUPS, NODES, is_ready};
 use outage::outage;
 use searching::search_copies;
@@ -165,7 +159,7 @@ fn pictures(given: Option<PathBuf>) -> Result<(Vec<PictureFile>, Pictures), CliE
         Some(folder) => Pictures { story: format!("from {}", folder.display()), folder, are_described: false },
         None => samples()?,
     };
-    match list_selected(&pictures.folder, &FileSelection::default()).files {
+    match list_pictures(&pictures.folder) {
         files if files.is_empty() => Err(CliError::Usage(format!("{} holds no pictures", pictures.folder.display()))),
         files => Ok((files, pictures)),
     }
@@ -184,37 +178,9 @@ async fn ingest(cluster: &Cluster, files: Vec<PictureFile>) -> Result<Tally, Cli
     cluster.omma.create_collection(COLLECTION, None).await?;
     let bar = progress::bar(files.len() as u64, "ingest");
     let given: AttributesById = files.iter().map(|file| (file.id.clone(), attributes(file))).collect();
-    let record = IndexRecord::default();
-    let settings = Settings {
-        given: &given,
-        replace_attributes: false,
-        record: &record,
-        reencode: false,
-        replace: true,
-        include_expired: false,
-        trust: RecordTrust::Nothing,
-        origin: &Origin::Disk,
-        former: &FormerIds::default(),
-        ffmpeg: Ffmpeg::default(),
-    };
-    let inputs = Inputs { files, films: Vec::new() };
-    let mut tally = index(&cluster.omma, COLLECTION, inputs, &settings, &bar, std::future::pending()).await;
+    let tally = omma_sync::store_pictures(&cluster.omma, COLLECTION, files, &given, &bar).await;
     bar.finish_and_clear();
-    match tally.broken.take() {
-        Some(error) => Err(error.into()),
-        None => Ok(tally),
-    }
-}
-
-/// Something to filter by: the picture's folder, and its size.
-fn attributes(file: &PictureFile) -> Attributes {
-    let size = i64::try_from(file.stamp.bytes / 1000).unwrap_or_default();
-    let mut attributes = Attributes::from([("kilobytes".to_owned(), integer(size))]);
-    if let Some((folders, _)) = file.id.rsplit_once('/') {
-        let folder = folders.rsplit('/').next().unwrap_or(folders);
-        attributes.insert("folder".to_owned(), string(folder));
-    }
-    attributes
+    Ok(tally?)
 }
 
 fn ingest_json(tally: &Tally) -> Value {
@@ -244,6 +210,9 @@ fn ingested(tally: &Tally) -> String {
 
 #[cfg(test)]
 mod tests {
+    use omma_client::attributes::{integer, string};
+    use omma_sync::Attributes;
+
     use super::*;
 
     #[test]

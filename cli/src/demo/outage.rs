@@ -6,13 +6,14 @@ use omma_client::proto::{Consistency, GetClusterStatusResponse, PutEffect};
 use omma_client::{ClientError, Omma, ReadOptions, image_from_picture};
 use omma_common::limits::MAX_IDS;
 use omma_common::shutdown::{self, Shutdown};
+use omma_sync::PictureFile;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::attributes::attributes;
 use super::cluster::{Cluster, all_equal, has_leaders, is_ready};
 use super::probe::{Gaps, probe};
 use crate::exit::CliError;
-use crate::indexing::PictureFile;
 use crate::output::Output;
 use crate::text::{count, duration};
 
@@ -185,7 +186,7 @@ async fn write(omma: &Omma, collection: &str, pictures: Vec<PictureFile>, begun:
 async fn write_one(omma: &Omma, collection: &str, picture: &PictureFile) -> Result<PutEffect, String> {
     let bytes = tokio::fs::read(&picture.path).await.map_err(|e| e.to_string())?;
     let mut image = image_from_picture(picture.id.clone(), bytes);
-    image.attributes = super::attributes(picture);
+    image.attributes = attributes(picture);
     let outcomes = omma.put_images(collection, vec![image]).await.map_err(|e: ClientError| e.to_string())?;
     let outcome = outcomes.into_iter().next().ok_or("the answer is empty")?;
     outcome.result.map_err(|e| e.to_string())

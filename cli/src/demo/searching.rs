@@ -2,12 +2,12 @@
 
 use omma_client::proto::SearchResponse;
 use omma_client::{Omma, SearchOptions, query};
+use omma_sync::PictureFile;
 use serde_json::{Value, json};
 
 use super::transforms::{TRANSFORMS, Transform, open, thumbnail};
 use crate::commands::search::where_time_went;
 use crate::exit::CliError;
-use crate::indexing::PictureFile;
 use crate::json;
 use crate::output::{Output, note};
 use crate::sheet::{Query, Row, Tile};

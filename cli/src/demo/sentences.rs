@@ -1,12 +1,12 @@
 //! Searches by sentences, for a model with a text tower.
 
 use omma_client::{Omma, SearchOptions, query};
+use omma_sync::PictureFile;
 use serde_json::json;
 
 use super::searching::{K, Searched, hits_table, tiles};
 use crate::commands::search::where_time_went;
 use crate::exit::CliError;
-use crate::indexing::PictureFile;
 use crate::json;
 use crate::output::Output;
 use crate::sheet::{Query, Row};

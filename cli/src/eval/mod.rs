@@ -9,13 +9,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 use omma_common::limits::MAX_K;
+use omma_sync::read_column;
 use serde_json::{Map, Value, json};
 
 use crate::args::InCollection;
 use crate::commands::Context;
 use crate::commands::search::number;
 use crate::exit::{CliError, blocking};
-use crate::indexing::attributes::read_column;
 use crate::output::note;
 use crate::table::Table;
 use crate::text::count;

@@ -11,7 +11,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
 
 use super::listing::HubFile;
 use super::request::{broken, get};
-use crate::exit::{CliError, innermost};
+use crate::causes::innermost;
+use crate::exit::CliError;
 use crate::http_client::HttpClient;
 
 const ATTEMPTS: u32 = 5;

@@ -8,7 +8,8 @@ use reqwest::header::{ACCEPT_ENCODING, HeaderMap, HeaderValue, RANGE};
 use reqwest::{Response, StatusCode};
 use url::Url;
 
-use crate::exit::{CliError, innermost};
+use crate::causes::innermost;
+use crate::exit::CliError;
 use crate::http_client::{HttpClient, RequestError, read_at_most, without_password};
 
 /// Size limit of an answer that is read as a whole.

@@ -2,8 +2,7 @@
 
 use crate::{Place, finished, text};
 
-#[path = "../../src/http_client/test_server.rs"]
-mod test_server;
+use omma_cli_common::http_client::test_server;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_asks_the_proxy_and_names_it() {

@@ -2,9 +2,9 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use super::super::location::BackupLocation;
 use super::super::manifest::ClusterManifest;
 use super::*;
+use crate::store::BackupLocation;
 
 /// A place with backups.
 struct Place {

@@ -1,0 +1,75 @@
+//! Backups in folders. Finished files survive a power failure.
+
+use std::fs::File;
+use std::io::{Error, ErrorKind, Result};
+use std::path::Path;
+use std::sync::Arc;
+
+use object_store::ObjectStore;
+use object_store::local::LocalFileSystem;
+
+use super::Purpose;
+use super::layout;
+use crate::causes::innermost;
+
+/// Opens a folder. Files are written under a temporary name, synced and renamed; then the folder is synced.
+pub(super) fn open(folder: &Path, purpose: Purpose) -> Result<Arc<dyn ObjectStore>> {
+    if purpose == Purpose::Writing {
+        make(folder)?;
+        clear_away(folder)?;
+    }
+    let opened = LocalFileSystem::new_with_prefix(folder).map_err(|e| Error::other(innermost(&e)))?;
+    Ok(Arc::new(opened.with_fsync(true)))
+}
+
+/// Creates the folder and its parents. They are durable when this returns.
+fn make(folder: &Path) -> Result<()> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+    let above = match folder.parent() {
+        Some(above) if !above.as_os_str().is_empty() => above,
+        _ => Path::new("."),
+    };
+    make(above)?;
+    match std::fs::create_dir(folder) {
+        Err(e) if e.kind() == ErrorKind::AlreadyExists && folder.is_dir() => {}
+        made => made?,
+    }
+    File::open(above)?.sync_all()
+}
+
+/// Deletes the temporary files of interrupted writes.
+fn clear_away(folder: &Path) -> Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        if name.to_str().is_some_and(layout::is_temporary) {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_is_made_and_cleared_of_unfinished_files_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("a").join("b");
+        assert!(open(&folder, Purpose::Reading).is_err());
+        open(&folder, Purpose::Writing).unwrap();
+        let names =
+            ["group-1-00000.part", "group-1-00000.part#1", "manifest.json#22", "mine#1", "group-1.json#x", "group-#"];
+        names.iter().for_each(|name| std::fs::write(folder.join(name), "").unwrap());
+        open(&folder, Purpose::Reading).unwrap();
+        assert_eq!(std::fs::read_dir(&folder).unwrap().count(), names.len());
+        open(&folder, Purpose::Writing).unwrap();
+        let left = |name: &str| folder.join(name).exists();
+        assert_eq!(names.map(left), [true, false, false, true, true, true]);
+        std::fs::write(dir.path().join("file"), "").unwrap();
+        assert!(open(&dir.path().join("file"), Purpose::Writing).is_err());
+    }
+}

@@ -1,0 +1,111 @@
+//! Names of the files and folders of backups, on a disk and in a bucket.
+//!
+//! ```text
+//! of one collection     of all collections         a series, for --keep
+//! group-1-00000.part    collections/NAME/…         TIME/origin.json
+//! group-1.json          manifest.json              TIME/…
+//! manifest.json
+//! ```
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::SystemTime;
+
+use omma_common::ids::check_collection_name;
+
+use super::location::BackupLocation;
+
+/// The manifest of a whole backup. It is written last and deleted first.
+pub const MANIFEST: &str = "manifest.json";
+/// Says what a backup of a series is a copy of. It is written first and deleted last.
+pub const ORIGIN: &str = "origin.json";
+/// Has a folder for each collection in a backup of all.
+pub const COLLECTIONS: &str = "collections/";
+
+/// The name of the manifest of one shard group.
+pub fn group_manifest(group: u32) -> String {
+    format!("group-{group}.json")
+}
+
+/// The name of a new part. A bucket has no lock, so there the name ends with a random number: no run overwrites a part that
+/// the manifest of another one names.
+pub fn part(location: &BackupLocation, group: u32, number: usize) -> String {
+    match location {
+        BackupLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
+        BackupLocation::Bucket { .. } => format!("group-{group}-{number:05}-{}.part", RandomState::new().hash_one(())),
+    }
+}
+
+/// The folder of one collection in a backup of all; `None` if no collection can have this name.
+pub fn collection_folder(name: &str) -> Option<String> {
+    check_collection_name(name).ok().map(|()| format!("{COLLECTIONS}{name}"))
+}
+
+/// The folder of a backup in a series, such as `2026-11-25T030000.123456Z`. Later times have greater names. Microseconds
+/// keep two commands apart that a scheduler starts together. Some file systems refuse colons.
+pub fn time_folder(time: SystemTime) -> String {
+    humantime::format_rfc3339_micros(time).to_string().replace(':', "")
+}
+
+/// Whether [`time_folder`] makes such names.
+pub fn is_time_folder(name: &str) -> bool {
+    name.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00T000000.000000Z"
+}
+
+/// Whether a backup writes a file with this path, which is relative to the backup's folder.
+pub fn is_written(path: &str) -> bool {
+    let file = match path.strip_prefix(COLLECTIONS).and_then(|rest| rest.split_once('/')) {
+        Some((collection, file)) if check_collection_name(collection).is_ok() => file,
+        _ => path,
+    };
+    is_file(file) || is_temporary(file)
+}
+
+/// Whether this is the name of a file on a disk while it is being written: its final name, `#` and a number.
+pub fn is_temporary(name: &str) -> bool {
+    name.rsplit_once('#').is_some_and(|(name, number)| is_file(name) && is_number(number))
+}
+
+fn is_file(name: &str) -> bool {
+    match name.strip_prefix("group-").and_then(|rest| rest.split_once('.')) {
+        Some((group, "json")) => is_number(group),
+        Some((numbers, "part")) => numbers.contains('-') && numbers.splitn(3, '-').all(is_number),
+        _ => [MANIFEST, ORIGIN].contains(&name),
+    }
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+
+    #[test]
+    fn files_of_backups_are_told_from_all_others() {
+        let folder = collection_folder("photos-1").unwrap();
+        let [disk, bucket] = ["a", "s3://abc"].map(|place| BackupLocation::parse(place.as_ref()).unwrap());
+        assert_ne!(part(&bucket, 3, 0), part(&bucket, 3, 0));
+        for file in [MANIFEST.into(), ORIGIN.into(), group_manifest(12), part(&disk, 3, 123_456), part(&bucket, 3, 0)] {
+            for path in [file.clone(), format!("{file}#1"), format!("{folder}/{file}"), format!("{folder}/{file}#2")] {
+                assert!(is_written(&path), "{path}");
+            }
+            for path in [format!("{file}.old"), format!("{file}#"), format!("a/{file}"), format!("{folder}/a/{file}")] {
+                assert!(!is_written(&path), "{path}");
+            }
+        }
+        for path in ["", "group-photo.json", "group-1.jpg", "group-1.part", "group-1-.part", "group-of-friends#1"] {
+            assert!(!is_written(path), "{path}");
+        }
+        assert_eq!(["..", "a/b", ""].map(collection_folder), [None, None, None]);
+    }
+
+    #[test]
+    fn folders_of_a_series_are_named_after_their_time() {
+        let name = time_folder(UNIX_EPOCH + Duration::from_millis(1_795_575_600_007));
+        assert_eq!(name, "2026-11-25T030000.007000Z");
+        assert!(is_time_folder(&name) && !is_time_folder(&format!("{name}-mine")) && !is_time_folder("2026-11-25"));
+    }
+}

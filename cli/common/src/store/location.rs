@@ -1,0 +1,126 @@
+//! Location of a backup: a folder, or a prefix in a bucket.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+const BUCKET: &str = "s3://";
+
+/// A folder, or `s3://BUCKET/PREFIX`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BackupLocation {
+    /// A folder of this machine.
+    Folder(PathBuf),
+    /// A bucket of S3, or of a server with its API.
+    Bucket {
+        /// Name of the bucket.
+        name: String,
+        /// Prefix of all object names, without slashes at its ends; may be empty.
+        prefix: String,
+    },
+}
+
+/// Whether a path of the command line is the URL of a bucket.
+pub fn is_bucket(path: &Path) -> bool {
+    path.to_str().is_some_and(|text| text.starts_with(BUCKET))
+}
+
+impl BackupLocation {
+    /// Parses a location from the command line. An error is a whole sentence.
+    pub fn parse(given: &Path) -> Result<Self, String> {
+        let Some(text) = given.to_str().filter(|text| text.contains("://")) else {
+            return Ok(Self::Folder(given.to_owned()));
+        };
+        let invalid = |why| format!("{text:?} cannot be used: {why}; use a folder, or s3://BUCKET/PREFIX");
+        let rest = text.strip_prefix(BUCKET).ok_or_else(|| invalid("only s3:// is supported"))?;
+        let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        let fits = |c: char| c.is_ascii_alphanumeric() || ".-_".contains(c);
+        if name.len() < 3 || name.len() > 255 || !name.chars().all(fits) {
+            return Err(invalid("a bucket's name has 3 to 255 letters, digits, dots, hyphens and underscores"));
+        }
+        let prefix = prefix.strip_suffix('/').unwrap_or(prefix);
+        let odd = |part: &str| part.is_empty() || part == "." || part == ".." || part.contains(char::is_control);
+        if !prefix.is_empty() && prefix.split('/').any(odd) {
+            return Err(invalid("a part of its prefix is empty, \".\" or \"..\""));
+        }
+        Ok(Self::Bucket { name: name.to_owned(), prefix: prefix.to_owned() })
+    }
+
+    /// The location of a subfolder.
+    pub fn join(&self, folder: &str) -> Self {
+        match self {
+            Self::Folder(path) => Self::Folder(path.join(folder)),
+            Self::Bucket { name, prefix } => {
+                let separator = if prefix.is_empty() { "" } else { "/" };
+                Self::Bucket { name: name.clone(), prefix: format!("{prefix}{separator}{folder}") }
+            }
+        }
+    }
+
+    /// Full name of a file at this location, for messages.
+    pub fn of(&self, name: &str) -> String {
+        match self {
+            Self::Folder(folder) => folder.join(name).display().to_string(),
+            Self::Bucket { .. } => format!("{self}/{name}"),
+        }
+    }
+}
+
+impl fmt::Display for BackupLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(folder) => write!(f, "{}", folder.display()),
+            Self::Bucket { name, prefix } if prefix.is_empty() => write!(f, "{BUCKET}{name}"),
+            Self::Bucket { name, prefix } => write!(f, "{BUCKET}{name}/{prefix}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<BackupLocation, String> {
+        BackupLocation::parse(Path::new(text))
+    }
+
+    #[test]
+    fn folders_and_buckets_are_told_apart() {
+        for folder in ["a", "/a/b", "s3", "s3:/a", "./s3:a", "C:\\a"] {
+            assert_eq!(parse(folder).unwrap(), BackupLocation::Folder(folder.into()), "{folder}");
+        }
+        for (text, name, prefix, of) in [
+            ("s3://abc", "abc", "", "s3://abc/x"),
+            ("s3://abc/", "abc", "", "s3://abc/x"),
+            ("s3://a.b-c/d", "a.b-c", "d", "s3://a.b-c/d/x"),
+            ("s3://abc/d e/f/", "abc", "d e/f", "s3://abc/d e/f/x"),
+        ] {
+            let location = parse(text).unwrap();
+            assert_eq!(location, BackupLocation::Bucket { name: name.into(), prefix: prefix.into() }, "{text}");
+            assert_eq!(location.of("x"), of);
+            assert_eq!(location.join("x"), parse(of).unwrap());
+        }
+        assert_eq!(BackupLocation::Folder("/a".into()).of("x"), "/a/x");
+    }
+
+    #[test]
+    fn other_locations_are_refused() {
+        for text in [
+            "s3://",
+            "s3:///a",
+            "s3://ab",
+            "s3://a b c/d",
+            "s3://abc//d",
+            "s3://abc/../d",
+            "s3://abc/d//",
+            "s3://abc/d\n",
+            "gs://abc",
+            "https://abc/d",
+            "S3://abc",
+            "s3a://abc",
+        ] {
+            // Not only backups have a location.
+            let why = parse(text).unwrap_err();
+            assert!(why.contains("s3://BUCKET/PREFIX") && !why.contains("backup"), "{why}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! `omma index`: runs `omma-sync`, and prints what it reports.
+
+mod report;
+
+use std::error::Error;
+use std::io::{IsTerminal, Write};
+use std::sync::Arc;
+
+use indicatif::ProgressBar;
+use omma_common::shutdown::Shutdown;
+use omma_sync::{Event, Observer, Options};
+
+use super::Context;
+use crate::exit::CliError;
+use crate::output::{Output, note};
+use crate::text::{count, duration, printable, thousands};
+use crate::{json, progress};
+
+pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliError> {
+    Ok(omma_sync::run(&options, context.client(), Arc::new(context.output), Shutdown::on_signals).await?)
+}
+
+impl Observer for Output {
+    fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>> {
+        match event {
+            Event::CollectionCreated(name) => self.say(format!("Created the collection {name}."))?,
+            Event::MixedTypes { difference, example } => {
+                self.note(&format!(
+                    "{difference}, such as {}: a filter finds only one of them",
+                    json::attribute(example)
+                ));
+            }
+            Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
+            Event::Watching => self.say("Watching the folder. Ctrl-C ends it.")?,
+            Event::Watched { took, created, replaced, deleted, failed } => {
+                let (took, added) = (duration(took), count(created, "picture was", "pictures were"));
+                let (replaced, deleted) = (thousands(replaced), thousands(deleted));
+                let failures = if failed > 0 { format!(", {failed} failed") } else { String::new() };
+                self.say(format!(
+                    "Watched for {took}: {added} added, {replaced} replaced, {deleted} deleted{failures}."
+                ))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn note(&self, text: &str) {
+        note(format!("omma: {text}"));
+    }
+
+    fn progress(&self, files: u64) -> ProgressBar {
+        progress::bar(files, "index")
+    }
+
+    fn confirm(&self, question: &str) -> bool {
+        if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+            return false;
+        }
+        let (_, mut answer) = (write!(std::io::stderr(), "{} [y/N] ", printable(question)), String::new());
+        std::io::stdin().read_line(&mut answer).is_ok() && answer.trim().to_lowercase().starts_with('y')
+    }
+}

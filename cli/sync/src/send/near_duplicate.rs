@@ -1,0 +1,46 @@
+//! Tells a new version of a picture from another picture.
+
+use bytes::Bytes;
+use omma_client::proto::Hit;
+use omma_client::{ClientError, Omma, SearchOptions, query};
+
+use crate::error::is_unavailable;
+
+/// Least score of a picture that was recompressed, brightened, or cropped a little. Relevance alone cannot tell: for a model
+/// whose scores spread widely, it is near 1 for other pictures of the same things, too.
+const MIN_SCORE: f32 = 0.85;
+/// The relevance of that score with the built-in model. It raises the limit for models whose scores are all high.
+const MIN_RELEVANCE: f32 = 0.967;
+/// Hits among which the old version is looked for.
+const HITS: u32 = 100;
+
+/// Whether a picture looks like the one that the collection has under this id.
+pub(super) async fn is_near_duplicate(
+    omma: &Omma,
+    collection: &str,
+    id: &str,
+    picture: Bytes,
+) -> Result<bool, ClientError> {
+    match omma.search(collection, query::picture(picture, HITS), &SearchOptions::default()).await {
+        Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id && is_version(hit))),
+        Err(error) if is_unavailable(&error) => Err(error),
+        // The picture is damaged, or the key does not permit searches.
+        Err(_) => Ok(false),
+    }
+}
+
+fn is_version(hit: &Hit) -> bool {
+    hit.score >= MIN_SCORE && hit.relevance.is_none_or(|relevance| relevance >= MIN_RELEVANCE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_needs_a_high_score_and_any_relevance_must_agree() {
+        let is_version = |score, relevance| is_version(&Hit { score, relevance, ..Hit::default() });
+        assert!(is_version(0.92, Some(0.97)) && !is_version(0.87, Some(0.94)) && !is_version(0.8, Some(0.98)));
+        assert!(is_version(0.87, None) && !is_version(0.8, None));
+    }
+}

@@ -1,0 +1,10 @@
+//! Lists and reads pictures and films: of folders, buckets and web servers.
+
+pub(crate) mod films;
+pub(crate) mod left_out;
+mod live_photo;
+pub(crate) mod origin;
+pub(crate) mod picture;
+pub(crate) mod picture_file;
+pub(crate) mod source;
+pub(crate) mod web;

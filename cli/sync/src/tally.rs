@@ -1,0 +1,180 @@
+//! Counts what happened to the files.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::time::Duration;
+
+use omma_client::ClientError;
+use omma_client::proto::PutEffect;
+use omma_common::error::Reason;
+
+use crate::changes::missing_images::MissingImages;
+use crate::error::is_unavailable;
+use crate::record::indexed_file::IndexedFile;
+use crate::sources::left_out::{Examples, LeftOut};
+use crate::sources::picture_file::Stamp;
+
+/// A file that is not in the collection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// The id that its image would have.
+    pub id: String,
+    /// Why it failed, in words.
+    pub reason: String,
+}
+
+/// A picture in a format that Omma cannot decode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unreadable {
+    /// The id that its image would have.
+    pub id: String,
+    /// Name of the format.
+    pub format: &'static str,
+}
+
+/// A film whose frames are in the collection or on their way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FilmOutcome {
+    /// Number of its images.
+    pub frames: u64,
+    /// Size and time if it was decoded; `None` if that was not necessary.
+    pub(crate) decoded: Option<Stamp>,
+}
+
+/// What one pass over the files has done.
+#[derive(Debug, Default)]
+pub struct Tally {
+    /// Films, by id.
+    pub films: BTreeMap<String, FilmOutcome>,
+    /// Pictures that were not listed: frames of films, and films that cannot be read.
+    pub(crate) unlisted: u64,
+    /// New images.
+    pub created: u64,
+    /// Images that got another picture.
+    pub replaced: Examples,
+    /// Images that only got other attributes.
+    pub updated: Examples,
+    /// Ids of images that were sent because of their attributes alone.
+    pub(crate) same_picture: HashSet<String>,
+    /// Images whose picture was encoded again, with another result than before.
+    pub reencoded: u64,
+    /// Ids of images that were sent only to be encoded again.
+    pub(crate) to_reencode: HashSet<String>,
+    /// Frames that were deleted because their film has changed.
+    pub old_frames: Vec<String>,
+    /// Ids of pictures and films that were not stored, because their images may be another folder's.
+    pub conflicts: Vec<String>,
+    /// Images that were stored already.
+    pub unchanged: u64,
+    /// Images that have expired, and were not stored again.
+    pub expired: Examples,
+    /// Bytes of pictures sent.
+    pub bytes_sent: u64,
+    /// Ids of pictures that were scaled down.
+    pub scaled: BTreeSet<String>,
+    /// Files that could not be read or stored.
+    pub failures: Vec<Failure>,
+    /// Ids of those failures that may pass without a change of the file's stamp.
+    pub(crate) unavailable: Vec<String>,
+    /// Pictures in formats that Omma cannot decode.
+    pub unreadable: Vec<Unreadable>,
+    /// Files whose images are stored or have expired, by id.
+    pub(crate) indexed: Vec<(String, IndexedFile)>,
+    /// Files that were sent, and that the server has not answered yet.
+    pub(crate) unanswered: HashMap<String, IndexedFile>,
+    /// Pictures that were refused as too large, or because another client has changed their image; with the error.
+    pub(crate) to_repeat: Vec<(String, ClientError)>,
+    /// Duration of the pass.
+    pub took: Duration,
+    /// The error that ended the run early.
+    pub fatal_error: Option<ClientError>,
+    /// The user has stopped the run.
+    pub interrupted: bool,
+    /// Pictures in the folder.
+    pub total: u64,
+    /// Files and folders that were not indexed on purpose.
+    pub left_out: LeftOut,
+    /// Images whose files are gone.
+    pub missing_images: MissingImages,
+    /// Images that were deleted because their files are gone; `None` without `--prune`.
+    pub deleted: Option<u64>,
+    /// Values of the file with attributes that were left out.
+    pub odd_values: Examples,
+    /// Names in the file with attributes, if not one of them names a picture.
+    pub unmatched: Examples,
+}
+
+impl Tally {
+    /// Records the result of one image. Returns an error if all other images would meet it, too.
+    pub(crate) fn answered(&mut self, id: String, result: Result<PutEffect, ClientError>) -> Result<(), ClientError> {
+        // An image whose answer is late may have been stored.
+        if !result.as_ref().is_err_and(is_unavailable) {
+            self.indexed.extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
+        }
+        match result {
+            Ok(PutEffect::Unchanged) => self.unchanged += 1,
+            Ok(PutEffect::Replaced) if self.to_reencode.contains(&id) => self.reencoded += 1,
+            Ok(PutEffect::Replaced) if self.same_picture.contains(&id) => self.updated.add(&id),
+            Ok(PutEffect::Replaced) => self.replaced.add(&id),
+            Ok(PutEffect::Created | PutEffect::Unspecified) => self.created += 1,
+            Err(error) if holds_for_all(&error) => return Err(error),
+            Err(error) if matches!(error.reason(), Some(Reason::PictureTooLarge | Reason::ImageChanged)) => {
+                self.same_picture.remove(&id);
+                self.to_reencode.remove(&id);
+                self.to_repeat.push((id, error));
+            }
+            Err(error) => self.failures.push(Failure { id, reason: error.to_string() }),
+        }
+        Ok(())
+    }
+
+    /// Images that this pass has created or changed.
+    pub fn stored(&self) -> u64 {
+        self.created + self.replaced.count + self.updated.count + self.reencoded
+    }
+
+    /// Pictures and attributes that should be in the collection but are not.
+    pub fn failed(&self) -> usize {
+        let files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
+        files + (self.odd_values.count + self.unmatched.count) as usize
+    }
+}
+
+/// Whether other images would be refused, too, so that sending them is useless.
+fn holds_for_all(error: &ClientError) -> bool {
+    matches!(
+        error.reason(),
+        Some(
+            Reason::DiskFull
+                | Reason::Unauthenticated
+                | Reason::PermissionDenied
+                | Reason::CollectionNotFound
+                | Reason::CollectionDeleting
+                | Reason::VectorSpaceMismatch
+                | Reason::NoEncoder
+        )
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_common::error::ApiError;
+
+    use super::*;
+
+    #[test]
+    fn an_error_that_all_images_would_have_ends_the_run() {
+        let mut tally = Tally::default();
+        let error = |reason| Err(ClientError::from(ApiError::new(reason, "x").to_status()));
+        assert!(tally.answered("a".into(), error(Reason::DiskFull)).is_err());
+        assert!(tally.answered("b".into(), error(Reason::InvalidPicture)).is_ok());
+        assert!(tally.answered("c".into(), error(Reason::PictureTooLarge)).is_ok());
+        assert!(tally.answered("d".into(), Ok(PutEffect::Replaced)).is_ok());
+        tally.same_picture.insert("e".into());
+        assert!(tally.answered("e".into(), Ok(PutEffect::Replaced)).is_ok());
+        tally.to_reencode.insert("f".into());
+        assert!(tally.answered("f".into(), Ok(PutEffect::Replaced)).is_ok());
+        assert!(tally.answered("g".into(), error(Reason::ImageChanged)).is_ok());
+        assert_eq!((tally.failures.len(), tally.to_repeat.len(), tally.stored()), (1, 2, 3));
+        assert_eq!((tally.replaced.example.as_str(), tally.updated.example.as_str()), ("d", "e"));
+    }
+}
