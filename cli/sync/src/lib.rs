@@ -14,6 +14,7 @@ mod error;
 mod ids;
 mod job;
 mod kind;
+mod lookup;
 mod observer;
 mod options;
 mod record;
@@ -28,16 +29,17 @@ use omma_client::Builder;
 use omma_common::shutdown::Shutdown;
 
 pub use attributes::{Attributes, AttributesById, read_column};
-pub use changes::missing_images::{Doubt, MissingImages, Prune};
+pub use changes::missing_images::Prune;
 pub use error::{SyncError, is_unavailable};
 use job::Job;
 pub use observer::{Event, Observer};
 pub use options::Options;
 pub use send::store_pictures;
+pub use sources::failure::{Failure, Unreadable};
 pub use sources::left_out::{Examples, LeftOut, LeftOutReason};
 pub use sources::picture::{Limits, scale_to_fit};
 pub use sources::picture_file::{PictureFile, Stamp, list_pictures};
-pub use tally::{Failure, FilmOutcome, Tally, Unreadable};
+pub use tally::{Doubt, FilmOutcome, MissingImages, Tally};
 use watch::{FolderHistory, watch};
 
 /// Indexes what `options` name, once or (with `watch`) until it is stopped. Creates the collection if it is missing.

@@ -7,29 +7,11 @@ use omma_client::ClientError;
 use omma_client::proto::PutEffect;
 use omma_common::error::Reason;
 
-use crate::changes::missing_images::MissingImages;
 use crate::error::is_unavailable;
 use crate::record::indexed_file::IndexedFile;
+use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::{Examples, LeftOut};
 use crate::sources::picture_file::Stamp;
-
-/// A file that is not in the collection.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failure {
-    /// The id that its image would have.
-    pub id: String,
-    /// Why it failed, in words.
-    pub reason: String,
-}
-
-/// A picture in a format that Omma cannot decode.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unreadable {
-    /// The id that its image would have.
-    pub id: String,
-    /// Name of the format.
-    pub format: &'static str,
-}
 
 /// A film whose frames are in the collection or on their way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +20,43 @@ pub struct FilmOutcome {
     pub frames: u64,
     /// Size and time if it was decoded; `None` if that was not necessary.
     pub(crate) decoded: Option<Stamp>,
+}
+
+/// Why an image stays although its file is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// Its folder is there, but has no pictures.
+    EmptyFolder,
+    /// A file that is not stored yet may have its picture, and will need its attributes.
+    Renamed,
+    /// It has attributes, and its file may have been moved to a part of the folder that was not listed.
+    OutOfSight,
+    /// It has attributes, and the images of its picture's other files have none.
+    OnlyAttributes,
+    /// Another folder has the same picture under the same id.
+    OtherFolder,
+}
+
+/// Images of files that are gone, and that are still in the collection.
+#[derive(Debug, Default)]
+pub struct MissingImages {
+    /// Images that `--prune` deletes.
+    pub ids: Vec<String>,
+    /// The etags of this folder's images whose files are gone, by id.
+    pub(crate) etags: HashMap<String, String>,
+    /// Images that stay.
+    pub kept: BTreeMap<Doubt, Vec<String>>,
+    /// Number of the files of `ids` whose picture is not in the folder under another name either.
+    pub(crate) lost: usize,
+    /// Ids of files that are gone, and whose images have expired. Only `--prune` forgets them: they may return.
+    pub(crate) expired: Vec<String>,
+}
+
+impl MissingImages {
+    /// Number of images that stay.
+    pub fn kept_count(&self) -> usize {
+        self.kept.values().map(Vec::len).sum()
+    }
 }
 
 /// What one pass over the files has done.

@@ -1,6 +1,6 @@
 //! Finds images whose files are gone from a folder, and deletes them if allowed.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use clap::ValueEnum;
 use omma_cli_common::text::count;
@@ -11,8 +11,9 @@ use omma_common::limits::MAX_IDS;
 use super::folder_content::FolderContent;
 use crate::error::SyncError;
 use crate::ids::file_of;
+use crate::lookup::LOOKUP_IMAGES;
 use crate::record::index_record::IndexRecord;
-use crate::send::feed::LOOKUP_IMAGES;
+use crate::tally::{Doubt, MissingImages};
 
 /// How much `--prune` may delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -24,43 +25,6 @@ pub enum Prune {
     /// All images of the collection (with --prefix: those with this prefix) that are not in this folder, even those of
     /// other folders.
     All,
-}
-
-/// Why an image stays although its file is missing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
-    /// Its folder is there, but has no pictures.
-    EmptyFolder,
-    /// A file that is not stored yet may have its picture, and will need its attributes.
-    Renamed,
-    /// It has attributes, and its file may have been moved to a part of the folder that was not listed.
-    OutOfSight,
-    /// It has attributes, and the images of its picture's other files have none.
-    OnlyAttributes,
-    /// Another folder has the same picture under the same id.
-    OtherFolder,
-}
-
-/// Images of files that are gone, and that are still in the collection.
-#[derive(Debug, Default)]
-pub struct MissingImages {
-    /// Images that `--prune` deletes.
-    pub ids: Vec<String>,
-    /// The etags of this folder's images whose files are gone, by id.
-    etags: HashMap<String, String>,
-    /// Images that stay.
-    pub kept: BTreeMap<Doubt, Vec<String>>,
-    /// Number of the files of `ids` whose picture is not in the folder under another name either.
-    lost: usize,
-    /// Ids of files that are gone, and whose images have expired. Only `--prune` forgets them: they may return.
-    expired: Vec<String>,
-}
-
-impl MissingImages {
-    /// Number of images that stay.
-    pub fn kept_count(&self) -> usize {
-        self.kept.values().map(Vec::len).sum()
-    }
 }
 
 /// Finds this folder's images whose files are gone. Notes those that were deleted or replaced by others since.

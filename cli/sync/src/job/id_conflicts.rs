@@ -5,8 +5,7 @@
 
 use omma_client::{ClientError, Omma, ReadOptions};
 
-use crate::send::feed::LOOKUP_IMAGES;
-use crate::send::plan::by_id;
+use crate::lookup::{LOOKUP_IMAGES, by_id};
 use crate::sources::origin::Origin;
 use crate::sources::picture::Limits;
 use crate::sources::picture_file::PictureFile;

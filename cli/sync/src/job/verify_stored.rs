@@ -4,9 +4,8 @@
 use futures::stream::{self, StreamExt, TryStreamExt};
 use omma_client::{ClientError, Omma, ReadOptions};
 
+use crate::lookup::{LOOKUP_IMAGES, LOOKUPS, by_id};
 use crate::record::index_record::IndexRecord;
-use crate::send::feed::{LOOKUP_IMAGES, LOOKUPS};
-use crate::send::plan::by_id;
 
 /// Images that may be looked up for each one that a run has sent. Sending one takes as long as looking up hundreds.
 pub(crate) const FOR_EACH_SENT: u64 = 100;

@@ -22,9 +22,8 @@ use super::indexed_file::IndexedFile;
 use super::journal::Journal;
 use super::record_folder::{images_of_others, lock_beside, record_file, replace, stamp_of};
 use crate::ids::frame_of;
+use crate::lookup::{LOOKUP_IMAGES, by_id};
 use crate::observer::Observer;
-use crate::send::feed::LOOKUP_IMAGES;
-use crate::send::plan::by_id;
 use crate::sources::picture_file::{PictureFile, Stamp, nanos};
 use crate::tally::Tally;
 

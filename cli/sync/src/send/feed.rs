@@ -14,27 +14,25 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::plan::{by_id, decide};
+use super::plan::decide;
 use super::{RecordTrust, Settings};
 use crate::attributes::Attributes;
 use crate::ids::file_of;
+use crate::lookup::{LOOKUP_IMAGES, LOOKUPS, by_id};
 use crate::record::indexed_file::IndexedFile;
+use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::LeftOutReason;
 use crate::sources::origin::Origin;
 use crate::sources::picture::{Limits, PictureError};
 use crate::sources::picture_file::{Inputs, PictureFile, nanos};
-use crate::tally::{Failure, Tally, Unreadable};
+use crate::tally::Tally;
 
 /// Files read at once, each on a thread for blocking work.
 const READERS: usize = 4;
-/// Most pictures per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
-pub(crate) const LOOKUP_IMAGES: usize = 250;
 /// Bytes of pictures that are collected before their lookup starts.
 const LOOKUP_BYTES: usize = 8 << 20;
 /// Least size with which a picture counts, so that the first lookup starts early.
 const LEAST_BYTES: usize = 128 << 10;
-/// Lookups that run while more files are read.
-pub(crate) const LOOKUPS: usize = 4;
 /// If no picture has come from the web for this long, those that wait for their batch to fill are sent.
 const STALL: Duration = Duration::from_secs(2);
 

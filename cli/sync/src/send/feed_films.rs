@@ -11,15 +11,17 @@ use omma_common::limits::MAX_IDS;
 use tempfile::TempPath;
 
 use super::RecordTrust;
-use super::feed::{Feed, HashedFile, LOOKUP_IMAGES};
-use super::plan::{by_id, decide};
+use super::feed::{Feed, HashedFile};
+use super::plan::decide;
 use crate::attributes::Attributes;
 use crate::ids::{frame_of, frames_of, id_of_frame};
+use crate::lookup::{LOOKUP_IMAGES, by_id};
+use crate::sources::failure::Failure;
 use crate::sources::films::{Film, Frame};
 use crate::sources::left_out::LeftOutReason;
 use crate::sources::picture::{self, PictureError};
 use crate::sources::picture_file::PictureFile;
-use crate::tally::{Failure, FilmOutcome};
+use crate::tally::FilmOutcome;
 
 /// What ffmpeg says of a file that has only sound.
 const NO_PICTURES: &str = "matches no streams";

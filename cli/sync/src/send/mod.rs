@@ -1,11 +1,11 @@
 //! Reads files, and sends those that the collection does not have yet.
 
 mod expiry;
-pub(crate) mod feed;
+mod feed;
 mod feed_films;
 mod feed_renamed;
 mod near_duplicate;
-pub(crate) mod plan;
+mod plan;
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -24,11 +24,12 @@ use crate::attributes::AttributesById;
 use crate::changes::former_ids::FormerIds;
 use crate::ids::file_of;
 use crate::record::index_record::IndexRecord;
+use crate::sources::failure::Failure;
 use crate::sources::films::Ffmpeg;
 use crate::sources::origin::Origin;
 use crate::sources::picture::Limits;
 use crate::sources::picture_file::{Inputs, PictureFile};
-use crate::tally::{Failure, Tally};
+use crate::tally::Tally;
 
 /// Pictures that wait between reading and sending, in addition to those in the ingest stream.
 const QUEUE: usize = 4;

@@ -1,20 +1,13 @@
 //! Decides which pictures are sent, and with which attributes. Pure.
 
-use std::collections::HashMap;
-
 use omma_client::proto::Image;
 
 use crate::attributes::Attributes;
 
-/// Stored images by id.
-pub(crate) fn by_id(stored: Vec<Image>) -> HashMap<String, Image> {
-    stored.into_iter().map(|image| (image.id.clone(), image)).collect()
-}
-
 /// The attributes with which a picture is sent. `None`: the collection has the same picture with the same attributes
 /// under its id. The attributes of `given` are added to those that an image has, or replace them all with `replace`. An
 /// image that was stored as an embedding has no digest, so its picture is sent.
-pub(crate) fn decide(
+pub(super) fn decide(
     digest: &[u8],
     stored: Option<&Image>,
     given: Option<&Attributes>,

@@ -1,5 +1,6 @@
 //! Lists and reads pictures and films: of folders, buckets and web servers.
 
+pub(crate) mod failure;
 pub(crate) mod films;
 pub(crate) mod left_out;
 mod live_photo;

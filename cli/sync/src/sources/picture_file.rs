@@ -8,11 +8,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use omma_cli_common::causes::innermost;
 use walkdir::{DirEntry, WalkDir};
 
+use super::failure::{Failure, Unreadable};
 use super::left_out::{Exclude, LeftOut, LeftOutReason};
 use super::live_photo;
 use crate::ids::{id_of, id_of_film, id_of_picture};
 use crate::kind::{self, Kind};
-use crate::tally::{Failure, Unreadable};
 
 /// A picture or film, as a listing shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

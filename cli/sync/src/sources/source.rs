@@ -7,6 +7,7 @@ use std::sync::Arc;
 use omma_cli_common::http_client::without_password;
 use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, is_bucket, other_endpoint};
 
+use super::failure::Failure;
 use super::left_out::LeftOutReason;
 use super::origin::Origin;
 use super::picture_file::{FileSelection, Listing, PictureFile, Stamp, list_files, list_selected, real_parent};
@@ -14,7 +15,6 @@ use super::web::WebClient;
 use crate::error::{SyncError, blocking};
 use crate::ids::{id_of, id_of_url};
 use crate::kind::{self, Kind};
-use crate::tally::Failure;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Source {

@@ -1,5 +1,6 @@
 use super::*;
-use crate::tally::{Failure, FilmOutcome};
+use crate::sources::failure::Failure;
+use crate::tally::FilmOutcome;
 
 fn picture_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
     PictureFile { id: id.into(), stamp: Stamp { bytes, modified }, ..PictureFile::default() }
