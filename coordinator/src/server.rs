@@ -68,7 +68,11 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     let layers = ServiceBuilder::new()
         // Outermost, so that it counts refusals too.
         .layer(RpcLayer::new(Traces::Begin))
-        .layer(AdmissionLayer { access: coordinator.access.clone(), limits: coordinator.clients.clone(), role_of: |path| CALLS.role(path) })
+        .layer(AdmissionLayer {
+            access: coordinator.access.clone(),
+            limits: coordinator.clients.clone(),
+            role_of: |path| CALLS.role(path),
+        })
         .map_response(move |answer| transport_errors::explain(answer, max_bytes));
     let http = http.map(|listener| {
         let gateway = Gateway::new(layers.service(routes.clone()), max_bytes, coordinator.clients.clone());

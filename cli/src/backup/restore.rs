@@ -9,14 +9,15 @@ use omma_client::proto::Collection;
 use omma_common::error::Reason;
 use serde_json::{Value, json};
 
-use super::layout::{self, MANIFEST};
-use super::location::BackupLocation;
 use super::manifest::{self, ClusterManifest, Finished, Manifest};
-use super::store::{Purpose, Store};
+use super::summary::Summary;
 use super::take::open_member;
-use super::{Summary, send, series};
+use super::{send, series};
 use crate::commands::Context;
 use crate::exit::CliError;
+use crate::store::BackupLocation;
+use crate::store::layout::{self, MANIFEST};
+use crate::store::{Purpose, Store};
 use crate::text::{count, thousands};
 
 #[derive(Debug, Args)]
@@ -188,8 +189,9 @@ mod tests {
         let empty = Collection { name: "photos".into(), ..Collection::default() };
         let (collection, settings, digest) = (empty.name.clone(), Settings::of(&empty), String::new());
         let manifest = Manifest { format: 1, collection, settings, images: 1_000, digest, groups: Vec::new() };
-        let may =
-            |image_count, resume| may_fill("photos", &Collection { image_count: Some(image_count), ..empty.clone() }, &manifest, resume);
+        let may = |image_count, resume| {
+            may_fill("photos", &Collection { image_count: Some(image_count), ..empty.clone() }, &manifest, resume)
+        };
         assert!(may(0, false).is_ok() && may(0, true).is_ok() && may(900, true).is_ok() && may(1_000, true).is_ok());
         for there in [1, 900, 1_000] {
             assert!(may(there, false).unwrap_err().contains("--resume"), "{there}");

@@ -44,11 +44,14 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
         }
         AliasCommand::List => {
             let all = omma.list_aliases().await?;
-            context.output.result(|| json!({ "aliases": all }), || {
-                let mut table = Table::new(&["alias", "collection"]);
-                all.iter().for_each(|alias| table.row([alias.name.clone(), alias.collection.clone()]));
-                if all.is_empty() { "There are no aliases.".into() } else { table.render() }
-            })
+            context.output.result(
+                || json!({ "aliases": all }),
+                || {
+                    let mut table = Table::new(&["alias", "collection"]);
+                    all.iter().for_each(|alias| table.row([alias.name.clone(), alias.collection.clone()]));
+                    if all.is_empty() { "There are no aliases.".into() } else { table.render() }
+                },
+            )
         }
         AliasCommand::Delete { alias } => {
             omma.delete_alias(&alias).await?;

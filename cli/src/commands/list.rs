@@ -95,10 +95,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         let filter = options.filter.iter().flat_map(compared);
         tell_wrong_name(&omma, collection, order.chain(filter).collect()).await?;
     }
-    context.output.result(
-        || json!({ "images": images, "more": more }),
-        || table(&images),
-    )?;
+    context.output.result(|| json!({ "images": images, "more": more }), || table(&images))?;
     if more {
         note(format!(
             "omma: there are more images; list all with -n 0, or twice as many with -n {}",

@@ -1,6 +1,5 @@
 //! Explains why a search found nothing, with a few more searches.
 
-use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
@@ -8,6 +7,7 @@ use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
 
 use crate::exit::CliError;
 use crate::output::note;
+use crate::text::class;
 
 /// Most attributes to check.
 const ATTRIBUTES: usize = 8;
@@ -109,18 +109,8 @@ fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Opti
     let mut stored = having.iter().filter_map(|image| image.attributes.get(attribute));
     let example = stored.clone().next()?;
     let other = stored.all(|stored| class(stored) != Some(wanted));
-    let (is, example) = (class(example)?, json!(example));
+    let (is, example) = (class(example)?, serde_json::json!(example));
     other.then(|| format!("{attribute} is {is} here, such as {example}, which cannot be compared with {wanted}."))
-}
-
-/// Name of the types that compare with `value`.
-pub(super) fn class(value: &AttributeValue) -> Option<&'static str> {
-    Some(match value.kind.as_ref()? {
-        Kind::StringValue(_) | Kind::StringListValue(_) => "a text",
-        Kind::IntegerValue(_) | Kind::FloatValue(_) => "a number",
-        Kind::BoolValue(_) => "a bool",
-        Kind::TimestampValue(_) => "a time",
-    })
 }
 
 #[cfg(test)]

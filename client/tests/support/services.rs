@@ -47,7 +47,9 @@ fn answer(hits: Vec<Hit>, include_attributes: bool) -> SearchResponse {
         hits: hits.into_iter().map(strip).collect(),
         coverage: Some(Coverage { groups_asked: GROUPS, groups_answered: GROUPS, failures: vec![] }),
         timings: Some(SearchTimings { total: took(900), fan_out: took(500), ..Default::default() }),
-        unknown_words: vec![], ..Default::default() }
+        unknown_words: vec![],
+        ..Default::default()
+    }
 }
 
 #[tonic::async_trait]

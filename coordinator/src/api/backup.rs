@@ -110,7 +110,9 @@ pub(super) async fn read(
     let SnapshotToken { node, group, backup_id } = SnapshotToken::read(&request.backup_token)?;
     let after_key = match request.page_token.as_str() {
         "" => 0,
-        token => token.parse().map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?,
+        token => {
+            token.parse().map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?
+        }
     };
     let map = context.cluster().map().await?;
     let gone = || {

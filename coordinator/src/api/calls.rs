@@ -32,8 +32,11 @@ fn of_images(t: &mut Table) {
     t.in_collection(Read, search::search_one, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
         .route(GET, "/v1/collections/{collection}/search", http::search::by_parameters());
-    t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection))
-        .route(POST, "/v1/collections/{collection}/search/batch", http::search::batch());
+    t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection)).route(
+        POST,
+        "/v1/collections/{collection}/search/batch",
+        http::search::batch(),
+    );
     t.in_collection(Write, put::put_images, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
         .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
@@ -43,8 +46,11 @@ fn of_images(t: &mut Table) {
         .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail());
     t.in_collection(Read, get::batch_get_images, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/get");
-    t.in_collection(Read, list::list_images, |m| CollectionOrAlias(&m.collection))
-        .route(GET, "/v1/collections/{collection}/images", http::images::list());
+    t.in_collection(Read, list::list_images, |m| CollectionOrAlias(&m.collection)).route(
+        GET,
+        "/v1/collections/{collection}/images",
+        http::images::list(),
+    );
     t.in_collection(Read, list::count_images, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/count");
     t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
@@ -110,10 +116,14 @@ mod tests {
     #[test]
     fn only_calls_that_read_can_do_without_write_or_admin() {
         for row in &CALLS.rows {
-            let reads = ["Get", "List", "Count", "Search"].iter().any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
+            let reads = ["Get", "List", "Count", "Search"]
+                .iter()
+                .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
             assert!(reads == row.rpc.is_read && (reads || row.role != Read), "{}", row.path);
         }
-        for path in ["", "/omma.v1.SearchService/", "/omma.internal.v1.RaftService/Vote", "/omma.v1.SearchService/search"] {
+        for path in
+            ["", "/omma.v1.SearchService/", "/omma.internal.v1.RaftService/Vote", "/omma.v1.SearchService/search"]
+        {
             assert_eq!(CALLS.role(path), None, "{path}");
         }
     }

@@ -6,17 +6,17 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use omma_common::filter::exists;
 use omma_common::error::ApiError;
+use omma_common::filter::exists;
 use omma_common::ids::METADATA_GROUP;
 use omma_common::session::Session;
 use omma_proto::internal::v1::{self as node, RememberRequest};
 use omma_proto::v1 as pb;
 
-use super::{filter, unknown_attributes};
 use super::list::count;
 use super::propose::note;
 use super::request_id::identity;
+use super::{filter, unknown_attributes};
 use crate::access::{Scope, may_have_taken_effect};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
@@ -91,7 +91,13 @@ async fn delete(
     let remaining_count = count(reader, Some(filter), &[], 0).await?.image_count;
     let unmet = Some(filter).filter(|_| deleted_count + remaining_count == 0);
     let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
-    Ok(pb::DeleteMatchingImagesResponse { deleted_count, remaining_count, session_token, collection_uid, unknown_attributes })
+    Ok(pb::DeleteMatchingImagesResponse {
+        deleted_count,
+        remaining_count,
+        session_token,
+        collection_uid,
+        unknown_attributes,
+    })
 }
 
 /// Asks each group once. Returns the number of deleted images.

@@ -16,7 +16,9 @@ use super::validate;
 /// Checks a filter, if there is one, and parses it if it is a text. `field` is its path in the request.
 pub(super) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     let Some(filter) = filter else { return Ok(None) };
-    let Some(Condition::Text(text)) = &filter.condition else { return check(field, filter).map(|()| Some(filter.clone())) };
+    let Some(Condition::Text(text)) = &filter.condition else {
+        return check(field, filter).map(|()| Some(filter.clone()));
+    };
     validate::bytes_at_most(field, text.len(), "filter bytes", MAX_FILTER_BYTES)?;
     if text.trim().is_empty() {
         return Ok(None);
@@ -24,9 +26,10 @@ pub(super) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter
     let parsed = parse(text).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
     // The path of a condition means nothing in a text.
     check(field, &parsed).map_err(|error| match error.fields.first() {
-        Some((path, problem)) if path != field => {
-            ApiError { metadata: error.metadata.clone(), ..ApiError::field(field, format!("has a part that {problem}")) }
-        }
+        Some((path, problem)) if path != field => ApiError {
+            metadata: error.metadata.clone(),
+            ..ApiError::field(field, format!("has a part that {problem}"))
+        },
         _ => error,
     })?;
     Ok(Some(parsed))

@@ -132,7 +132,10 @@ pub(super) async fn count_images(
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
     let counts = count(reader, filter.as_ref(), &request.attributes, most).await?;
     let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
-    Ok(pb::CountImagesResponse { unknown_attributes: unknown_attributes::find(reader, unmet.as_slice()).await, ..counts })
+    Ok(pb::CountImagesResponse {
+        unknown_attributes: unknown_attributes::find(reader, unmet.as_slice()).await,
+        ..counts
+    })
 }
 
 /// Counts the images that satisfy a filter, and how many of them have each value of some attributes.

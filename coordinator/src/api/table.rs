@@ -94,7 +94,12 @@ impl Table {
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
         let serve = serve_unary(scope, handler);
-        self.add(role, serve, #[cfg(any(test, fuzzing))] fuzzing::handler(handler))
+        self.add(
+            role,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzzing::handler(handler),
+        )
     }
 
     /// Adds a call about the images of one collection. See [`unary::in_collection`].
@@ -108,7 +113,12 @@ impl Table {
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
         let serve = serve_unary(scope, move |context, message| unary::in_collection(context, message, scope, handler));
-        self.add(role, serve, #[cfg(any(test, fuzzing))] fuzzing::in_collection(handler))
+        self.add(
+            role,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzzing::in_collection(handler),
+        )
     }
 
     /// Adds the stream of images, which checks its rights to each collection itself.
@@ -118,7 +128,12 @@ impl Table {
             let service = service_fn(move |request| std::future::ready(ingest::open(&api, request)));
             Box::pin(async move { grpc.streaming(service, request).await })
         });
-        self.add(role, serve, #[cfg(any(test, fuzzing))] fuzzing::in_collection(fuzzing::ingest_one))
+        self.add(
+            role,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzzing::in_collection(fuzzing::ingest_one),
+        )
     }
 
     fn add<Req: Name, Res>(
@@ -131,7 +146,14 @@ impl Table {
         // The table is made once, and lives as long as the process.
         let (path, comment): (&str, &str) = (path.leak(), comment.leak());
         let rpc = Rpc { name: Req::NAME.trim_end_matches("Request"), is_read: role == Role::Read };
-        self.rows.push(Row { path, role, rpc, serve, #[cfg(any(test, fuzzing))] fuzz });
+        self.rows.push(Row {
+            path,
+            role,
+            rpc,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzz,
+        });
         NewRow { table: self, rpc: (path, comment), messages: PhantomData }
     }
 }

@@ -64,7 +64,8 @@ impl RestError {
     /// The error as an HTTP answer. For `within` see [`RestError::failure`].
     pub(super) fn answer(&self, within: &str) -> Response<Body> {
         let (error, code) = (self.failure(within), Code::from(self.rpc_status.code));
-        let is_too_large = [Reason::MessageTooLarge, Reason::PictureTooLarge].map(Reason::name).contains(&&*error.reason);
+        let is_too_large =
+            [Reason::MessageTooLarge, Reason::PictureTooLarge].map(Reason::name).contains(&&*error.reason);
         let mut response = json_response(&Error { error });
         *response.status_mut() =
             if is_too_large { StatusCode::PAYLOAD_TOO_LARGE } else { self.status.unwrap_or_else(|| status_of(code)) };

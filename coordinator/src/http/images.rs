@@ -149,7 +149,8 @@ pub(crate) fn put() -> Endpoint {
 }
 
 async fn serve_put(call: Call) -> Answer {
-    let make = |request: &RestRequest| Ok(pb::PutImagesRequest { images: vec![one(request)?], ..request.parameters()? });
+    let make =
+        |request: &RestRequest| Ok(pb::PutImagesRequest { images: vec![one(request)?], ..request.parameters()? });
     let stored = call.call_rpc(make).await.and_then(|pb::PutImagesResponse { mut results, session_token }| {
         let result = results.pop().ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
         match result.error {

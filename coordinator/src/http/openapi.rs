@@ -57,7 +57,8 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
 
 fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     let (text, fields) = (json!({ "type": "string" }), properties((route.request)(generator)));
-    let in_path = route.path_parameters().map(|name| json!({ "name": name, "in": "path", "required": true, "schema": text }));
+    let in_path =
+        route.path_parameters().map(|name| json!({ "name": name, "in": "path", "required": true, "schema": text }));
     let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
         // A parameter is left out, and never null.
         if let Some(given) = schema.pointer("/anyOf/0").cloned() {
@@ -70,7 +71,11 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     });
     let is_one_image = route.path.ends_with("/{id}") && route.method != Method::GET;
     let headers = [
-        (fields.contains_key("request_id"), "Idempotency-Key", json!({ "type": "string", "maxLength": MAX_REQUEST_ID_BYTES })),
+        (
+            fields.contains_key("request_id"),
+            "Idempotency-Key",
+            json!({ "type": "string", "maxLength": MAX_REQUEST_ID_BYTES }),
+        ),
         (fields.contains_key("session_tokens"), SESSION, text.clone()),
         (is_one_image, "If-Match", text.clone()),
         (is_one_image && route.method == Method::PUT, "If-None-Match", json!({ "type": "string", "enum": ["*"] })),

@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, 
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::response::cached_response;
 use super::failure::not_found;
+use super::response::cached_response;
 use crate::cluster_map::ClusterMap;
 
 macro_rules! sources {

@@ -54,7 +54,8 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
 
 /// A request to a route, without its body. `query` has parameters of the query string.
 fn request(route: &Route, query: &str, key: Option<&NewKey>) -> axum::http::request::Builder {
-    let path = route.path_parameters().fold(route.path.to_owned(), |path, name| path.replace(&format!("{{{name}}}"), "a"));
+    let path =
+        route.path_parameters().fold(route.path.to_owned(), |path, name| path.replace(&format!("{{{name}}}"), "a"));
     let request = Request::builder().method(&route.method).uri(format!("{path}?{query}"));
     let request = request.header(header::CONTENT_TYPE, "application/json");
     key.iter().fold(request, |request, key| request.header(header::AUTHORIZATION, format!("Bearer {}", key.key)))

@@ -126,7 +126,7 @@ fn create_collection(metadata: &mut node::Metadata, c: node::CreateCollection) -
                 uid: metadata.next_collection_uid,
                 vector_space: c.vector_space,
                 create_time: c.create_time,
-                image_count: 0,
+                image_count: None,
                 quantization: c.quantization,
                 expiry_attribute: c.expiry_attribute,
                 ..Default::default()

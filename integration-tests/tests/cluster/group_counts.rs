@@ -120,7 +120,7 @@ impl List {
 
     async fn read_page(&mut self, client: &Client, page_size: i32) -> Result<()> {
         let page = client.images().list_images(ListImagesRequest { page_size, ..self.request.clone() }).await?;
-        let ListImagesResponse { images, next_page_token } = page.into_inner();
+        let ListImagesResponse { images, next_page_token, .. } = page.into_inner();
         self.images.extend(images);
         self.request.page_token = next_page_token;
         Ok(())

@@ -46,7 +46,8 @@ impl Rest {
         let value = serde_json::from_slice(answer.body())?;
         if status == 200 && !self.openapi.is_null() {
             let schema = self.schema(&method, path)?;
-            conforms(&self.openapi, schema, &value).map_err(|at| anyhow!("{path}: {at} is not as described: {value}"))?;
+            conforms(&self.openapi, schema, &value)
+                .map_err(|at| anyhow!("{path}: {at} is not as described: {value}"))?;
         }
         Ok(value)
     }
@@ -79,7 +80,11 @@ fn conforms(document: &Value, schema: &Value, value: &Value) -> Result<(), Strin
         return conforms(document, named, value);
     }
     if let Some(alternatives) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
-        return alternatives.iter().map(|schema| conforms(document, schema, value)).reduce(Result::or).unwrap_or(Ok(()));
+        return alternatives
+            .iter()
+            .map(|schema| conforms(document, schema, value))
+            .reduce(Result::or)
+            .unwrap_or(Ok(()));
     }
     let kind = match value {
         Value::Null => "null",

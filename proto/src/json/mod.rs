@@ -100,10 +100,14 @@ mod tests {
     #[test]
     fn answers_have_names_for_enums_and_texts_for_what_numbers_cannot_hold() {
         let replica = ReplicaStatus { node_id: u64::MAX, digest: vec![1, 255], ..Default::default() };
-        let group = GroupStatus { agreement: Agreement::CatchingUp.into(), replicas: vec![replica], ..Default::default() };
+        let group =
+            GroupStatus { agreement: Agreement::CatchingUp.into(), replicas: vec![replica], ..Default::default() };
         let (group, took) = (json!(group), Some(prost_types::Duration { seconds: 1, nanos: 500_000_000 }));
         assert_eq!(group["agreement"], "catching_up");
-        assert_eq!([&group["replicas"][0]["node_id"], &group["replicas"][0]["digest"]], ["18446744073709551615", "01ff"]);
+        assert_eq!(
+            [&group["replicas"][0]["node_id"], &group["replicas"][0]["digest"]],
+            ["18446744073709551615", "01ff"]
+        );
         assert_eq!(json!(SearchTimings { total: took, ..Default::default() }), json!({ "total": 1.5 }));
         let image = Image { id: "a".into(), embedding: Some(Embedding { values: vec![0.5] }), ..Default::default() };
         let expected = json!({ "id": "a", "attributes": {}, "content_digest": "", "etag": "", "embedding": [0.5] });

@@ -33,7 +33,7 @@ pub use inference::device::Device;
 pub use metrics::init as init_metrics;
 pub use model::ModelSource;
 pub use model::calibration::{Calibration, ScoreScale};
-pub use omma_decode::{MAX_DECODE_BYTES_PER_PIXEL, photo_in_raw};
+pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use pipeline::budget::max_picture_memory;
 pub use pipeline::fair_queue::Flow;
 pub use pipeline::{Encoded, EncoderCounters};

@@ -22,7 +22,8 @@ fn values(document: &Value, schema: &Value) -> Vec<Value> {
     if let Some(listed) = schema["enum"].as_array().cloned().or(schema.get("const").map(|one| vec![one.clone()])) {
         return listed;
     }
-    let within = |schema, name: &str| values(document, schema).into_iter().map(|v| json!({ name: v })).collect::<Vec<_>>();
+    let within =
+        |schema, name: &str| values(document, schema).into_iter().map(|v| json!({ name: v })).collect::<Vec<_>>();
     match schema["type"].as_str().or(schema["type"][0].as_str()).unwrap() {
         "string" if schema["format"] == "date-time" => vec![json!("2024-05-01T12:00:00Z")],
         "string" => vec![json!(TEXT)],
@@ -35,7 +36,8 @@ fn values(document: &Value, schema: &Value) -> Vec<Value> {
                 let all: Vec<_> = properties.iter().flat_map(|(name, schema)| within(schema, name)).collect();
                 // Some properties only count beside another one.
                 let pairs = all.iter().flat_map(|a| all.iter().map(move |b| (a, b))).filter(|_| all.len() < 40);
-                let joined = |(a, b): (&Value, &Value)| [a, b].iter().flat_map(|v| v.as_object().cloned().unwrap()).collect();
+                let joined =
+                    |(a, b): (&Value, &Value)| [a, b].iter().flat_map(|v| v.as_object().cloned().unwrap()).collect();
                 pairs.map(joined).chain(all.clone()).collect()
             }
             None => within(&schema["additionalProperties"], TEXT),
@@ -85,7 +87,8 @@ fn remove_set_fields(message: &DynamicMessage, names: &mut BTreeSet<String>) {
     for field in message.descriptor().fields().filter(|field| message.has_field(field)) {
         names.remove(field.full_name());
         let value = message.get_field(&field);
-        let inner = value.as_list().into_iter().flatten().chain(value.as_map().into_iter().flat_map(|map| map.values()));
+        let inner =
+            value.as_list().into_iter().flatten().chain(value.as_map().into_iter().flat_map(|map| map.values()));
         inner.chain([&*value]).filter_map(|value| value.as_message()).for_each(|inner| remove_set_fields(inner, names));
     }
 }
@@ -104,7 +107,9 @@ async fn every_field_of_every_request_can_be_set() {
         for request in routes.into_iter().flat_map(|route| requests(&document, route, &key)) {
             api.clone().oneshot(request).await.unwrap();
             // A message follows five bytes of gRPC's framing.
-            for message in arrived.lock().drain(..).filter(|(_, bytes)| bytes.len() > 5).map(|(_, bytes)| bytes.slice(5..)) {
+            for message in
+                arrived.lock().drain(..).filter(|(_, bytes)| bytes.len() > 5).map(|(_, bytes)| bytes.slice(5..))
+            {
                 remove_set_fields(&DynamicMessage::decode(rpc.input(), message).unwrap(), &mut names);
             }
         }
