@@ -1,6 +1,8 @@
 //! Aliases of collections.
 
-use omma_proto::v1::{Alias, DeleteAliasRequest, ListAliasesRequest, SetAliasRequest, SetAliasResponse};
+use omma_proto::v1::{
+    Alias, DeleteAliasRequest, GetAliasRequest, ListAliasesRequest, SetAliasRequest, SetAliasResponse,
+};
 
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
@@ -12,6 +14,12 @@ impl Omma {
             SetAliasRequest { name: name.to_owned(), collection: collection.to_owned(), request_id: new_request_id() };
         let send = |request| async move { self.collections().set_alias(request).await };
         self.call("SetAlias", request, send).await
+    }
+
+    /// One alias, with the collection that has it.
+    pub async fn get_alias(&self, name: &str) -> Result<Alias, ClientError> {
+        let send = |request| async move { self.collections().get_alias(request).await };
+        Ok(self.call("GetAlias", GetAliasRequest { name: name.to_owned() }, send).await?.alias.unwrap_or_default())
     }
 
     /// All aliases, ordered by name.

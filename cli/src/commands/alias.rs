@@ -19,6 +19,11 @@ pub(crate) enum AliasCommand {
         /// Name of the collection.
         collection: String,
     },
+    /// Print the name of the collection that has an alias
+    Get {
+        /// Name of the alias.
+        alias: String,
+    },
     /// List all aliases
     List,
     /// Delete an alias, and not its collection
@@ -41,6 +46,10 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
                     before => format!("{alias} is {collection} now, and was {before}."),
                 },
             )
+        }
+        AliasCommand::Get { alias } => {
+            let alias = omma.get_alias(&alias).await?;
+            context.output.result(|| json!(alias), || alias.collection.clone())
         }
         AliasCommand::List => {
             let all = omma.list_aliases().await?;

@@ -303,5 +303,8 @@ def test_aliases_expiry_and_the_order_of_insertion(db: omma.Client) -> None:
     assert isinstance(images.get("1").created, datetime)
     assert db.collection("spring").update(expiry_attribute="").expiry_attribute == ""
     assert db.set_alias("current", "summer") == "spring" and images.count() == 0
+    assert db.get_alias("current") == "summer"
     db.delete_alias("current")
+    with pytest.raises(errors.NotFoundError, match="ALIAS_NOT_FOUND"):
+        db.get_alias("current")
     assert db.aliases() == {}

@@ -106,6 +106,10 @@ impl CollectionService for Shared {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
+    async fn get_alias(&self, _: Request<GetAliasRequest>) -> Result<Response<GetAliasResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
     async fn list_aliases(&self, _: Request<ListAliasesRequest>) -> Result<Response<ListAliasesResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }

@@ -59,6 +59,15 @@ pub(super) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
     }
 }
 
+pub(super) async fn get(context: Context, request: pb::GetAliasRequest) -> Result<pb::GetAliasResponse, ApiError> {
+    let name = request.name;
+    validate::collection_name("name", &name)?;
+    match owner(&context, &name).await? {
+        collection if collection.is_empty() => Err(not_found(name)),
+        collection => Ok(pb::GetAliasResponse { alias: Some(pb::Alias { name, collection }) }),
+    }
+}
+
 pub(super) async fn list(context: Context, _: pb::ListAliasesRequest) -> Result<pb::ListAliasesResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let visible = map.aliases.iter().filter(|(_, collection)| context.caller.may_see(collection));
@@ -82,11 +91,12 @@ pub(super) async fn delete(
                 return Ok(pb::DeleteAliasResponse {});
             }
             Err(MetadataRefusal::StaleEpoch) => {}
-            Err(MetadataRefusal::AliasNotFound) => {
-                let text = format!("there is no alias {name:?}");
-                return Err(ApiError::new(Reason::AliasNotFound, text).with("alias", name));
-            }
+            Err(MetadataRefusal::AliasNotFound) => return Err(not_found(name)),
             Err(refusal) => return Err(refused(refusal, &name)),
         }
     }
+}
+
+fn not_found(name: String) -> ApiError {
+    ApiError::new(Reason::AliasNotFound, format!("there is no alias {name:?}")).with("alias", name)
 }

@@ -108,6 +108,7 @@ impl As<'_> {
                     pb::SetAliasRequest { name: format!("{collection}-alias"), collection: c(), ..Default::default() };
                 collections.set_alias(request).await.map(drop)
             }
+            "GetAlias" => collections.get_alias(pb::GetAliasRequest { name: c() }).await.map(drop),
             "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
             "DeleteAlias" => {
                 collections.delete_alias(pb::DeleteAliasRequest { name: c(), ..Default::default() }).await.map(drop)

@@ -369,6 +369,43 @@ impl ::prost::Name for SetAliasResponse {
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAliasRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GetAliasRequest {
+    const NAME: &'static str = "GetAliasRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetAliasRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetAliasRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAliasResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub alias: ::core::option::Option<Alias>,
+}
+impl ::prost::Name for GetAliasResponse {
+    const NAME: &'static str = "GetAliasResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetAliasResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetAliasResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListAliasesRequest {}
 impl ::prost::Name for ListAliasesRequest {
@@ -723,6 +760,31 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "SetAlias"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns one alias. ALIAS_NOT_FOUND if it does not exist.
+        pub async fn get_alias(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetAliasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetAliasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.CollectionService/GetAlias",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetAlias"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists all aliases, ordered by name.
         pub async fn list_aliases(
             &mut self,
@@ -838,6 +900,14 @@ pub mod collection_service_server {
             request: tonic::Request<super::SetAliasRequest>,
         ) -> std::result::Result<
             tonic::Response<super::SetAliasResponse>,
+            tonic::Status,
+        >;
+        /// Returns one alias. ALIAS_NOT_FOUND if it does not exist.
+        async fn get_alias(
+            &self,
+            request: tonic::Request<super::GetAliasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetAliasResponse>,
             tonic::Status,
         >;
         /// Lists all aliases, ordered by name.
@@ -1194,6 +1264,51 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetAliasSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.CollectionService/GetAlias" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetAliasSvc<T: CollectionService>(pub Arc<T>);
+                    impl<
+                        T: CollectionService,
+                    > tonic::server::UnaryService<super::GetAliasRequest>
+                    for GetAliasSvc<T> {
+                        type Response = super::GetAliasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetAliasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::get_alias(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetAliasSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

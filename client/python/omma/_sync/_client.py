@@ -205,6 +205,11 @@ class Client:
         response = self._connection.call("CollectionService/SetAlias", request, pb.SetAliasResponse)
         return response.previous_collection or None
 
+    def get_alias(self, name: str) -> str:
+        """Returns the name of the collection that has an alias. Raises NotFoundError if there is no such alias."""
+        request = pb.GetAliasRequest(name=name)
+        return (self._connection.call("CollectionService/GetAlias", request, pb.GetAliasResponse)).alias.collection
+
     def aliases(self) -> dict[str, str]:
         """Returns the collection of each alias."""
         request = pb.ListAliasesRequest()

@@ -211,6 +211,11 @@ class Client:
         response = await self._connection.call("CollectionService/SetAlias", request, pb.SetAliasResponse)
         return response.previous_collection or None
 
+    async def get_alias(self, name: str) -> str:
+        """Returns the name of the collection that has an alias. Raises NotFoundError if there is no such alias."""
+        request = pb.GetAliasRequest(name=name)
+        return (await self._connection.call("CollectionService/GetAlias", request, pb.GetAliasResponse)).alias.collection
+
     async def aliases(self) -> dict[str, str]:
         """Returns the collection of each alias."""
         request = pb.ListAliasesRequest()
