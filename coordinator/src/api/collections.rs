@@ -32,7 +32,7 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
         }
         MetadataRefusal::TooManyCollections => return too_many(MAX_COLLECTIONS),
         MetadataRefusal::IsAlias => {
-            let problem = "is an alias; this call needs the collection's own name, which ListAliases shows";
+            let problem = "is an alias; this call needs the collection's own name";
             return ApiError::field("name", problem).with("collection", collection);
         }
         MetadataRefusal::FeatureLevelTooLow => {

@@ -65,14 +65,24 @@ impl Endpoint {
         Req: Message + Default + DeserializeOwned + 'static,
         Res: Message + Default + Serialize + JsonSchema + 'static,
     {
-        let endpoint = Self::new::<Res>("", |call| {
-            Box::pin(async { Ok(json_response(&call.call_rpc::<Req, Res>(message).await?)) })
-        });
         match *method {
-            Method::GET | Method::DELETE => Self { takes_fields: true, ..endpoint },
-            _ => Self { body: BodyKind::Request, ..endpoint },
+            Method::GET | Method::DELETE => Self {
+                takes_fields: true,
+                ..Self::new::<Res>("", |call| Box::pin(serve::<Req, Res>(call, RestRequest::parameters)))
+            },
+            _ => Self {
+                body: BodyKind::Request,
+                ..Self::new::<Res>("", |call| Box::pin(serve::<Req, Res>(call, message)))
+            },
         }
     }
+}
+
+async fn serve<Req: Message + 'static, Res: Message + Default + Serialize + 'static>(
+    call: Call,
+    make: fn(&RestRequest) -> Result<Req, ApiError>,
+) -> Answer {
+    Ok(json_response(&call.call_rpc::<Req, Res>(make).await?))
 }
 
 /// Reads the body as a message, and adds the fields from the rest of the request.

@@ -28,7 +28,7 @@ use super::response::{Answer, cached_response, json_response};
 pub(super) struct NewImage {
     /// 1 to 256 bytes without control characters. Not needed if the path has it.
     id: String,
-    #[schemars(with = "json::Base64")]
+    #[schemars(with = "Option<json::Base64>")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
     /// They replace all previous ones.

@@ -21,7 +21,7 @@ const MAX_PARTS: usize = 16;
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Query")]
 struct JsonQuery {
-    #[schemars(with = "json::Base64")]
+    #[schemars(with = "Option<json::Base64>")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
     /// The id of a stored image, which is not among the hits.
@@ -54,7 +54,7 @@ struct JsonQuery {
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "QueryPart")]
 struct QueryTermJson {
-    #[schemars(with = "json::Base64")]
+    #[schemars(with = "Option<json::Base64>")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
     like: Option<String>,

@@ -33,12 +33,10 @@ fn values(document: &Value, schema: &Value) -> Vec<Value> {
         "array" => values(document, &schema["items"]).into_iter().map(|item| json!([item])).collect(),
         "object" => match schema["properties"].as_object() {
             Some(properties) => {
-                let all: Vec<_> = properties.iter().flat_map(|(name, schema)| within(schema, name)).collect();
+                let each: Vec<_> = properties.iter().map(|(name, schema)| within(schema, name)).collect();
                 // Some properties only count beside another one.
-                let pairs = all.iter().flat_map(|a| all.iter().map(move |b| (a, b))).filter(|_| all.len() < 40);
-                let joined =
-                    |(a, b): (&Value, &Value)| [a, b].iter().flat_map(|v| v.as_object().cloned().unwrap()).collect();
-                pairs.map(joined).chain(all.clone()).collect()
+                let pairs = each.iter().flatten().flat_map(|one| each.iter().map(move |other| [&other[0], one]));
+                pairs.map(|pair| pair.iter().flat_map(|one| one.as_object().cloned().unwrap()).collect()).collect()
             }
             None => within(&schema["additionalProperties"], TEXT),
         },
@@ -51,18 +49,22 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
     let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
     let content = &operation["requestBody"]["content"];
     let bodies = ["application/json", "application/x-ndjson"].iter().filter_map(|kind| content[kind].get("schema"));
-    let bodies: Vec<_> = bodies.flat_map(|schema| values(document, schema)).map(|body| body.to_string()).collect();
-    let mut all: Vec<_> = bodies.iter().map(|body| request(route, "", Some(key)).body(body.clone().into())).collect();
+    let bodies: Vec<_> = bodies.flat_map(|schema| values(document, schema)).collect();
+    let mut all: Vec<_> =
+        bodies.iter().map(|body| request(route, "", Some(key)).body(body.to_string().into())).collect();
+    // A parameter may need a property of the body.
+    let small = bodies.iter().filter(|body| body.as_object().unwrap().len() == 1).map(Value::to_string);
+    let small: Vec<_> = small.take(16).chain([String::new()]).collect();
     for parameter in operation["parameters"].as_array().unwrap() {
         for value in values(document, &parameter["schema"]) {
             let (name, value) = (parameter["name"].as_str().unwrap(), value.get(0).unwrap_or(&value));
             let text = value.as_str().map_or(value.to_string(), str::to_owned);
-            let request = match parameter["in"].as_str() {
+            let request = || match parameter["in"].as_str() {
                 Some("query") => request(route, &format!("{name}={text}"), Some(key)),
-                Some("header") => request(route, "", Some(key)).header(name, text),
+                Some("header") => request(route, "", Some(key)).header(name, &text),
                 _ => request(route, "", Some(key)),
             };
-            all.push(request.body(bodies.first().cloned().unwrap_or_default().into()));
+            all.extend(small.iter().map(|body| request().body(body.clone().into())));
         }
     }
     all.into_iter().map(Result::unwrap).collect()
