@@ -68,8 +68,6 @@ reasons! {
     CollectionInUse = "COLLECTION_IN_USE", FailedPrecondition, None;
     /// The alias does not exist.
     AliasNotFound = "ALIAS_NOT_FOUND", NotFound, None;
-    /// Some nodes run a version that cannot do this yet.
-    UpgradePending = "UPGRADE_PENDING", FailedPrecondition, None;
     /// The image does not exist.
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
     /// The stored image is not the one that the put's `if_match` or `if_absent` expects.

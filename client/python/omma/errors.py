@@ -52,7 +52,6 @@ _ADVICE = {
     "COLLECTION_DELETING": "wait until the old collection is gone, or choose another name",
     "COLLECTION_IN_USE": "switch its alias with db.set_alias(…), or delete it with db.delete_alias(…)",
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
-    "UPGRADE_PENDING": "finish the upgrade of all nodes first",
     "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for pictures",
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
@@ -184,7 +183,6 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `Collection.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
-    - `UPGRADE_PENDING`: some nodes run a version that cannot do this yet.
     """
 
 

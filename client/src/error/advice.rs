@@ -13,7 +13,6 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::CollectionDeleting => "wait until the old collection is gone, or choose another name",
         Reason::CollectionInUse => "switch the alias to another collection, or delete it",
         Reason::AliasNotFound => "`omma alias list` shows all aliases",
-        Reason::UpgradePending => "finish the upgrade of all shard nodes first",
         Reason::VectorSpaceMismatch => {
             "send embeddings of the collection's own vector space, or use a collection of the encoder's vector space"
         }

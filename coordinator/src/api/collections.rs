@@ -35,11 +35,6 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
             let problem = "is an alias; this call needs the collection's own name";
             return ApiError::field("name", problem).with("collection", collection);
         }
-        MetadataRefusal::FeatureLevelTooLow => {
-            let text =
-                "some shard nodes are too old for this call: it works within seconds after the last one is upgraded";
-            (Reason::UpgradePending, text.to_owned())
-        }
         MetadataRefusal::Invalid => {
             (Reason::InvalidArgument, format!("the metadata leader refused collection {collection:?} as invalid"))
         }
@@ -88,7 +83,7 @@ pub(super) async fn create(
         quantization: request.quantization,
         without_thumbnails: request.without_thumbnails,
         picture_url: request.picture_url,
-        expiry_attribute: request.expiry_attribute.clone(),
+        expiry_attribute: request.expiry_attribute,
     });
     match propose(&context, Some(&identity), command).await? {
         Err(MetadataRefusal::IsAlias) => {
@@ -96,12 +91,6 @@ pub(super) async fn create(
             Err(ApiError::new(Reason::CollectionExists, text).with("collection", name))
         }
         Err(refusal) => Err(refused(refusal, &name)),
-        // Older versions do not know the setting.
-        Ok(Done { collection, first_command: None }) if collection.expiry_attribute != request.expiry_attribute => {
-            let expiry_attribute = Some(request.expiry_attribute);
-            let update = pb::UpdateCollectionRequest { name, expiry_attribute, ..Default::default() };
-            Ok(pb::CreateCollectionResponse { collection: Some(update_settings(&context, update).await?) })
-        }
         Ok(Done { collection, .. }) => {
             refresh_map(&context).await;
             Ok(pb::CreateCollectionResponse { collection: Some(collection) })
@@ -150,17 +139,13 @@ pub(super) async fn update(
     validate::collection_name("name", &request.name)?;
     validate::picture_url(request.picture_url.as_deref().unwrap_or_default())?;
     validate::expiry_attribute(request.expiry_attribute.as_deref().unwrap_or_default())?;
-    Ok(pb::UpdateCollectionResponse { collection: Some(update_settings(&context, request).await?) })
-}
-
-async fn update_settings(context: &Context, request: pb::UpdateCollectionRequest) -> Result<pb::Collection, ApiError> {
-    let identity = identity(context, &request, &request.request_id)?;
+    let identity = identity(&context, &request, &request.request_id)?;
     let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url, request_id: _ } = request;
     let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url };
-    match propose(context, Some(&identity), Command::UpdateCollection(update)).await? {
+    match propose(&context, Some(&identity), Command::UpdateCollection(update)).await? {
         Ok(Done { collection, .. }) => {
-            refresh_map(context).await;
-            Ok(collection)
+            refresh_map(&context).await;
+            Ok(pb::UpdateCollectionResponse { collection: Some(collection) })
         }
         Err(refusal) => {
             let is_alias = context.cluster().map().await?.aliases.contains_key(&name);

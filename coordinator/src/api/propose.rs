@@ -54,8 +54,7 @@ pub(super) async fn note(
 ) -> Result<Option<RememberRequest>, ApiError> {
     match propose(context, Some(request), Command::RememberRequest(note)).await?.map(|done| done.first_command) {
         Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
-        // Until the last node is upgraded, requests are not remembered.
-        Ok(_) | Err(MetadataRefusal::FeatureLevelTooLow | MetadataRefusal::Invalid) => Ok(None),
+        Ok(_) => Ok(None),
         Err(refusal) => Err(other_refusal(refusal)),
     }
 }

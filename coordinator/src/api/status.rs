@@ -119,7 +119,6 @@ pub(crate) fn with_content(
         thumbnail_bytes += count.thumbnail_bytes;
         let of_group = match count.image_count {
             0 => Some(0),
-            // Nodes of older versions send none.
             _ => <[u8; 16]>::try_from(&count.digest[..]).ok().map(u128::from_le_bytes),
         };
         digest = digest.zip(of_group.filter(|_| leads)).map(|(sum, digest)| sum.wrapping_add(digest));

@@ -249,7 +249,7 @@ impl ::prost::Name for CollectionEntry {
 /// A replicated change of the metadata.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MetadataCommand {
-    /// Set if the command is a client's request. Ignored below feature level 3.
+    /// Set if the command is a client's request.
     #[prost(message, optional, tag = "100")]
     pub request: ::core::option::Option<RequestIdentity>,
     #[prost(
@@ -329,7 +329,7 @@ pub struct FormCluster {
     pub groups: ::prost::alloc::vec::Vec<Group>,
     #[prost(message, optional, tag = "4")]
     pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
-    /// Highest level that all of these nodes know. 0 from versions that leave it to the first RaiseFeatureLevel.
+    /// Highest level that all of these nodes know.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
 }
@@ -375,7 +375,6 @@ pub struct CreateCollection {
     pub without_thumbnails: bool,
     #[prost(string, tag = "7")]
     pub picture_url: ::prost::alloc::string::String,
-    /// Ignored below feature level 2.
     #[prost(string, tag = "8")]
     pub expiry_attribute: ::prost::alloc::string::String,
 }
@@ -389,7 +388,7 @@ impl ::prost::Name for CreateCollection {
         "/omma.internal.v1.CreateCollection".into()
     }
 }
-/// Changes the settings that it has. Refused below feature level 2.
+/// Changes the settings that it has.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateCollection {
     #[prost(string, tag = "1")]
@@ -410,7 +409,7 @@ impl ::prost::Name for UpdateCollection {
     }
 }
 /// Gives a collection an alias, or takes it from another one. Refused (STALE_EPOCH) if the alias names another collection
-/// than the caller thought, and below feature level 2.
+/// than the caller thought.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetAlias {
     #[prost(string, tag = "1")]
@@ -451,7 +450,7 @@ impl ::prost::Name for DeleteAlias {
 }
 /// Has no effect but that its request is remembered, with the collection that it began with. It is for requests that have many
 /// commands in the shard groups: a stream of images through an alias, and a deletion by filter. The deletion sends it again
-/// with its counts. Refused below feature level 3.
+/// with its counts.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RememberRequest {
     #[prost(uint64, tag = "1")]
@@ -488,7 +487,7 @@ impl ::prost::Name for MarkCollectionDeleting {
     }
 }
 /// Removes a collection that the shard groups have dropped. Refused (STALE_EPOCH) if a group has not: a group that was added
-/// meanwhile may have received images of it. Feature level 0 does not check that.
+/// meanwhile may have received images of it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveCollection {
     #[prost(uint64, tag = "1")]
@@ -797,8 +796,6 @@ pub enum MetadataRefusal {
     NodeInUse = 11,
     /// The cluster map has another epoch than the one that the command was planned for.
     StaleEpoch = 12,
-    /// Some nodes run a version that does not know the command.
-    FeatureLevelTooLow = 13,
     /// The name belongs to an alias.
     IsAlias = 14,
     /// The collection has an alias.
@@ -828,7 +825,6 @@ impl MetadataRefusal {
             Self::TooFewNodes => "METADATA_REFUSAL_TOO_FEW_NODES",
             Self::NodeInUse => "METADATA_REFUSAL_NODE_IN_USE",
             Self::StaleEpoch => "METADATA_REFUSAL_STALE_EPOCH",
-            Self::FeatureLevelTooLow => "METADATA_REFUSAL_FEATURE_LEVEL_TOO_LOW",
             Self::IsAlias => "METADATA_REFUSAL_IS_ALIAS",
             Self::HasAlias => "METADATA_REFUSAL_HAS_ALIAS",
             Self::AliasNotFound => "METADATA_REFUSAL_ALIAS_NOT_FOUND",
@@ -852,7 +848,6 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_TOO_FEW_NODES" => Some(Self::TooFewNodes),
             "METADATA_REFUSAL_NODE_IN_USE" => Some(Self::NodeInUse),
             "METADATA_REFUSAL_STALE_EPOCH" => Some(Self::StaleEpoch),
-            "METADATA_REFUSAL_FEATURE_LEVEL_TOO_LOW" => Some(Self::FeatureLevelTooLow),
             "METADATA_REFUSAL_IS_ALIAS" => Some(Self::IsAlias),
             "METADATA_REFUSAL_HAS_ALIAS" => Some(Self::HasAlias),
             "METADATA_REFUSAL_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
@@ -1393,7 +1388,7 @@ pub struct ImageCommand {
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    /// See GroupRequestHeader.request_scope. 0 until the cluster has feature level 3.
+    /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
     #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
@@ -1439,8 +1434,7 @@ pub struct PutRecords {
     /// Precision of the collection's graphs. Only used with the collection's first image.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "3")]
     pub quantization: i32,
-    /// The proposer's clock, in microseconds since 1970: when new images were stored. 0 until the cluster has feature
-    /// level 2.
+    /// The proposer's clock, in microseconds since 1970: when new images were stored.
     #[prost(int64, tag = "4")]
     pub put_micros: i64,
     /// For expected_etag, an image is absent if this attribute has a time that is not after put_micros. May be empty.
@@ -1477,17 +1471,11 @@ pub struct PutRecord {
     /// See StoredRecord.create_micros. 0 for a new image.
     #[prost(int64, tag = "6")]
     pub create_micros: i64,
-    /// The picture was encoded again: the record also replaces one of the same picture. False until the cluster has feature
-    /// level 2.
+    /// The picture was encoded again: the record also replaces one of the same picture with another embedding or thumbnail.
     #[prost(bool, tag = "7")]
     pub reencoded: bool,
-    /// The picture's thumbnail was made again: the record also replaces one with another thumbnail, or with none. False until
-    /// the cluster has feature level 3.
-    #[prost(bool, tag = "8")]
-    pub new_thumbnail: bool,
-    /// The record is only stored if the image has this etag; empty: if there is no image. Absent until the cluster has feature
-    /// level 4.
-    #[prost(string, optional, tag = "9")]
+    /// The record is only stored if the image has this etag; empty: if there is no image.
+    #[prost(string, optional, tag = "8")]
     pub expected_etag: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for PutRecord {
@@ -1507,7 +1495,7 @@ pub struct DeleteRecords {
     /// The record that each id must still have, or it is not deleted. Empty: deletes any record.
     #[prost(uint64, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<u64>,
-    /// The etags that some of the images must still have, by id. Empty until the cluster has feature level 4.
+    /// The etags that some of the images must still have, by id.
     #[prost(btree_map = "string, string", tag = "3")]
     pub expected_etags: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -4035,7 +4023,7 @@ impl ::prost::Name for GetImagesResponse {
 pub struct SearchGroupRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
-    #[prost(message, repeated, tag = "12")]
+    #[prost(message, repeated, tag = "2")]
     pub queries: ::prost::alloc::vec::Vec<GroupQuery>,
     #[prost(enumeration = "super::super::v1::Consistency", tag = "4")]
     pub consistency: i32,

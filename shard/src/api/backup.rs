@@ -46,10 +46,7 @@ impl ShardApi {
         if request.records.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
-        let (mut records, put_micros) = (request.records, self.put_micros());
-        if put_micros == 0 {
-            records.iter_mut().for_each(|record| record.create_micros = 0);
-        }
+        let (records, put_micros) = (request.records, crate::images::now_micros());
         let (dimension, quantization) = (header.dimension, header.quantization);
         let command = Command::Put(PutRecords { dimension, records, quantization, put_micros, ..Default::default() });
         let (_, applied_index) = shard.propose(&request.request_id, header.collection_uid, command, deadline).await?;

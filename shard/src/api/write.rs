@@ -20,7 +20,6 @@ use crate::group::state_machine::StateError;
 use crate::images::colours::{self, add_colours};
 use crate::images::command::{self, RECORDS_PER_COMMAND};
 use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metadata::feature_level::{ALIASES_AND_TIMES, CONDITIONAL_WRITES, NEW_THUMBNAILS, REMEMBERED_REQUESTS};
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node, blocking};
 use omma_encoder::{Encoded, Flow};
@@ -51,7 +50,7 @@ impl ShardApi {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
                 let (dimension, quantization) = (header.dimension, header.quantization);
-                let (put_micros, expiry_attribute) = (self.put_micros(), header.expiry_attribute.clone());
+                let (put_micros, expiry_attribute) = (now_micros(), header.expiry_attribute.clone());
                 let put = PutRecords { dimension, records, quantization, put_micros, expiry_attribute };
                 shard.propose_command(self.command(&header, request.request_id, Command::Put(put)), deadline).await?
             }
@@ -73,9 +72,6 @@ impl ShardApi {
     ) -> ApiResult<DeleteImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
-        if !request.if_match.is_empty() {
-            check_conditions_known(&self.node)?;
-        }
         let command =
             Command::Delete(DeleteRecords { ids: request.ids, keys: vec![], expected_etags: request.if_match });
         let (outcome, applied_index) =
@@ -95,14 +91,8 @@ impl ShardApi {
 
     /// The command of a client's request.
     fn command(&self, header: &GroupRequestHeader, request_id: String, command: Command) -> ImageCommand {
-        let knows_scopes = self.node.metadata.current().feature_level >= REMEMBERED_REQUESTS;
-        let request_scope = if knows_scopes { header.request_scope } else { 0 };
+        let request_scope = header.request_scope;
         ImageCommand { request_id, request_scope, collection_uid: header.collection_uid, command: Some(command) }
-    }
-
-    /// The creation time of new images; 0 while some replicas may run a version that does not store it.
-    pub(super) fn put_micros(&self) -> i64 {
-        if self.node.metadata.current().feature_level < ALIASES_AND_TIMES { 0 } else { now_micros() }
     }
 }
 
@@ -160,11 +150,7 @@ impl RecordBuilder<'_> {
 
     async fn record(&self, position: usize, image: NewImage) -> ApiResult<PutRecord> {
         let NewImage { id, content, mut attributes, reencode, if_match, if_absent } = image;
-        let level = self.node.metadata.current().feature_level;
         let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
-        if expected_etag.is_some() {
-            check_conditions_known(self.node)?;
-        }
         let (embedding, thumbnail, content_digest) = match content {
             Some(Content::Embedding(embedding)) => {
                 let mut values = embedding.values;
@@ -179,8 +165,6 @@ impl RecordBuilder<'_> {
             }
             None => return Err(errors::missing("content")),
         };
-        let reencoded = reencode && level >= ALIASES_AND_TIMES;
-        let new_thumbnail = reencode && level >= NEW_THUMBNAILS && !thumbnail.is_empty();
         let embedding = to_bytes(&embedding);
         Ok(PutRecord {
             id,
@@ -189,8 +173,7 @@ impl RecordBuilder<'_> {
             content_digest,
             thumbnail,
             create_micros: 0,
-            reencoded,
-            new_thumbnail,
+            reencoded: reencode,
             expected_etag,
         })
     }
@@ -221,14 +204,6 @@ impl RecordBuilder<'_> {
             }
         }
     }
-}
-
-/// Replicas of an older version would ignore a condition.
-fn check_conditions_known(node: &Node) -> ApiResult<()> {
-    if node.metadata.current().feature_level >= CONDITIONAL_WRITES {
-        return Ok(());
-    }
-    Err(ApiError::new(Reason::UpgradePending, "some nodes run a version without if_match and if_absent"))
 }
 
 fn image_changed() -> ApiError {

@@ -8,7 +8,6 @@ use omma_common::limits::MAX_ALIASES;
 use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRefusal, SetAlias};
 use omma_proto::v1::{Alias, Collection};
 
-use super::feature_level::ALIASES_AND_TIMES;
 use super::state::{Applied, live_collection, position};
 
 fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
@@ -22,9 +21,6 @@ pub(super) fn check_free(metadata: &Metadata, name: &str) -> Result<(), Metadata
 
 /// Creates an alias, or gives it another collection. Repeating it has no effect.
 pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
-    if metadata.feature_level < ALIASES_AND_TIMES {
-        return Err(MetadataRefusal::FeatureLevelTooLow);
-    }
     let SetAlias { name, collection, previous_collection } = set;
     if check_collection_name(&name).is_err() {
         return Err(MetadataRefusal::Invalid);
@@ -62,7 +58,7 @@ pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> Applied {
 mod tests {
     use omma_proto::internal::v1::metadata_command::Command;
     use omma_proto::internal::v1::metadata_outcome::Outcome;
-    use omma_proto::internal::v1::{CreateCollection, MarkCollectionDeleting, MetadataCommand, RaiseFeatureLevel};
+    use omma_proto::internal::v1::{CreateCollection, MarkCollectionDeleting, MetadataCommand};
     use omma_proto::v1::VectorSpace;
 
     use super::*;
@@ -100,8 +96,6 @@ mod tests {
         for name in ["v1", "v2"] {
             run(&mut m, create(name)).unwrap();
         }
-        assert_eq!(run(&mut m, set("live", "v1", "")), Err(MetadataRefusal::FeatureLevelTooLow));
-        run(&mut m, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: ALIASES_AND_TIMES })).unwrap();
         assert_eq!(run(&mut m, set("live", "v1", "")).unwrap().uid, 1);
         let version = m.version;
         assert_eq!(run(&mut m, set("live", "v1", "")).unwrap().uid, 1, "a retry");

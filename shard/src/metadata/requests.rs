@@ -9,8 +9,6 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity};
 use omma_proto::v1::Collection;
 
-use super::feature_level::REMEMBERED_REQUESTS;
-
 /// A request that was executed before.
 pub(super) struct Repeated {
     pub(super) first: RememberedRequest,
@@ -39,7 +37,7 @@ pub(super) fn repeat(metadata: &mut Metadata, command: &MetadataCommand) -> Opti
 
 /// Remembers a command that was executed, if it is a client's request. Returns whether it is.
 pub(super) fn remember(metadata: &mut Metadata, command: MetadataCommand, collection: &Collection) -> bool {
-    if command.request.is_none() || metadata.feature_level < REMEMBERED_REQUESTS {
+    if command.request.is_none() {
         return false;
     }
     metadata.requests.push(RememberedRequest { command: Some(command), collection: Some(collection.clone()) });
@@ -72,8 +70,8 @@ mod tests {
     use crate::metadata::state::apply;
     use crate::metadata::state_machine::MAX_SNAPSHOT_BYTES;
 
-    fn cluster(feature_level: u32) -> Metadata {
-        Metadata { cluster_id: "c".into(), next_collection_uid: 1, feature_level, ..Metadata::default() }
+    fn cluster() -> Metadata {
+        Metadata { cluster_id: "c".into(), next_collection_uid: 1, ..Metadata::default() }
     }
 
     fn run(metadata: &mut Metadata, caller: u64, request_id: &str, command: Command) -> MetadataOutcome {
@@ -89,7 +87,7 @@ mod tests {
 
     #[test]
     fn a_request_id_belongs_to_one_request_of_one_caller() {
-        let mut m = cluster(REMEMBERED_REQUESTS);
+        let mut m = cluster();
         assert_eq!(run(&mut m, 1, "a", pause(true)).first_command, None);
         run(&mut m, 1, "b", pause(false));
         let before = m.clone();
@@ -102,15 +100,8 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_remembered_while_older_replicas_may_run() {
-        let mut m = cluster(REMEMBERED_REQUESTS - 1);
-        run(&mut m, 1, "a", pause(false));
-        assert_eq!(m, cluster(REMEMBERED_REQUESTS - 1));
-    }
-
-    #[test]
     fn a_busy_caller_only_displaces_its_own_requests() {
-        let mut m = cluster(REMEMBERED_REQUESTS);
+        let mut m = cluster();
         run(&mut m, 1, "quiet", pause(true));
         for i in 0..MAX_REMEMBERED_REQUESTS + 10 {
             run(&mut m, 2, &i.to_string(), pause(false));
@@ -123,7 +114,7 @@ mod tests {
     /// The metadata travel as one message, and as a snapshot of one chunk.
     #[test]
     fn the_largest_metadata_that_clients_can_make_fit_into_half_a_snapshot() {
-        let mut m = cluster(REMEMBERED_REQUESTS);
+        let mut m = cluster();
         let longest = |prefix: &str, i: usize, bytes: usize| format!("{prefix}{i:0>width$}", width = bytes - 1);
         for i in 0..=MAX_COLLECTIONS.max(MAX_ALIASES) {
             let name = longest("c", i, MAX_COLLECTION_NAME_BYTES);

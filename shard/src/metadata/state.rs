@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Collection, VectorSpace};
 
-use super::feature_level::{self, ALIASES_AND_TIMES, REMEMBERED_REQUESTS, REMOVAL_CHECKS_GROUPS};
+use super::feature_level;
 use super::requests::{self, Repeated};
 use super::{aliases, groups, moves, nodes};
 
@@ -69,9 +69,6 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => update_collection(metadata, update),
-        Some(Command::RememberRequest(_)) if metadata.feature_level < REMEMBERED_REQUESTS => {
-            Err(MetadataRefusal::FeatureLevelTooLow)
-        }
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         None => Err(MetadataRefusal::Invalid),
     }
@@ -157,11 +154,7 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
         quantization: create.quantization,
         without_thumbnails: create.without_thumbnails,
         picture_url: create.picture_url,
-        expiry_attribute: if metadata.feature_level < ALIASES_AND_TIMES {
-            String::new()
-        } else {
-            create.expiry_attribute
-        },
+        expiry_attribute: create.expiry_attribute,
         // The coordinator adds counts and digest when it answers.
         ..Collection::default()
     };
@@ -173,9 +166,6 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
 }
 
 fn update_collection(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
-    if metadata.feature_level < ALIASES_AND_TIMES {
-        return Err(MetadataRefusal::FeatureLevelTooLow);
-    }
     let collection = live_collection(metadata, &update.name)?;
     let before = collection.clone();
     if let Some(attribute) = update.expiry_attribute {
@@ -204,11 +194,8 @@ fn mark_deleting(metadata: &mut Metadata, name: &str) -> Applied {
 fn remove_collection(metadata: &mut Metadata, remove: &RemoveCollection) -> Applied {
     let RemoveCollection { collection_uid: uid, last_group_id: last } = *remove;
     let is_it = |e: &CollectionEntry| e.deleting && e.collection.as_ref().is_some_and(|c| c.uid == uid);
-    let checks_groups = last != 0 && metadata.feature_level >= REMOVAL_CHECKS_GROUPS;
     match metadata.collections.iter().position(is_it) {
-        Some(_) if checks_groups && metadata.groups.iter().any(|g| g.group_id > last) => {
-            Err(MetadataRefusal::StaleEpoch)
-        }
+        Some(_) if metadata.groups.iter().any(|g| g.group_id > last) => Err(MetadataRefusal::StaleEpoch),
         Some(at) => Ok((metadata.collections.remove(at).collection.unwrap_or_default(), true)),
         // Another deletion has already removed it.
         None => Ok((Collection::default(), false)),
@@ -292,23 +279,24 @@ mod tests {
         // Added after the other groups dropped the collection.
         m.groups.push(Group { group_id: 2, ..Group::default() });
         let remove = |last_group_id| Command::RemoveCollection(RemoveCollection { collection_uid: 1, last_group_id });
-        let raise = |feature_level| Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level });
-        let mut older = m.clone();
-        assert_eq!(uid(run(&mut older, 4, remove(1))), 1, "as replicas of an older version apply it");
-
-        run(&mut m, 4, raise(1));
-        assert_eq!((m.feature_level, m.version), (1, 4));
         assert_eq!(run(&mut m, 5, remove(1)), refusal(MetadataRefusal::StaleEpoch));
         assert_eq!(m.collections.len(), 1);
-        run(&mut m, 6, raise(0));
-        assert_eq!((m.feature_level, m.version), (1, 4), "never lowered");
         assert_eq!(uid(run(&mut m, 7, remove(2))), 1);
         assert!(m.collections.is_empty());
         assert_eq!(uid(run(&mut m, 8, remove(1))), 0, "again, late");
     }
 
     #[test]
-    fn settings_change_once_every_node_knows_how() {
+    fn the_feature_level_is_never_lowered() {
+        let mut m = formed();
+        for (index, feature_level) in [(4, 1), (6, 0)] {
+            run(&mut m, index, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level }));
+            assert_eq!((m.feature_level, m.version), (1, 4));
+        }
+    }
+
+    #[test]
+    fn an_update_changes_one_collection_once() {
         let mut m = formed();
         let expiring = |name: &str| match create(name, "") {
             Command::CreateCollection(create) => {
@@ -324,13 +312,10 @@ mod tests {
             })
         };
         run(&mut m, 2, expiring("a"));
-        assert_eq!(run(&mut m, 3, update()), refusal(MetadataRefusal::FeatureLevelTooLow));
-        run(&mut m, 4, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: ALIASES_AND_TIMES }));
         run(&mut m, 5, expiring("b"));
         let attributes = |m: &Metadata| {
             m.collections.iter().map(|e| e.collection.clone().unwrap().expiry_attribute).collect::<Vec<_>>()
         };
-        assert_eq!(attributes(&m), ["", "until"], "as older versions apply it, and then");
         run(&mut m, 6, update());
         run(&mut m, 7, update());
         assert_eq!((attributes(&m), m.version), (vec!["end".into(), "until".into()], 6));

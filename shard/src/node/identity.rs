@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeError;
 
-/// Format of everything in a data folder. Before format 2 the records were in another store.
-const FORMAT: u32 = 2;
+/// Format of everything in a data folder.
+const FORMAT: u32 = 3;
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
@@ -61,7 +61,7 @@ fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
         Ok(Stored { format: FORMAT, .. }) => "it has no node id".to_owned(),
         Ok(Stored { format, .. }) => {
             return Err(NodeError::DataFolder(format!(
-                "the data in {folder} have format {format}, and this version has format {FORMAT}. Back them up with the \
+                "the data in {folder} have format {format}, and this version has format {FORMAT}: back them up with the \
                  version that wrote them (omma backup), then start this one with an empty folder and restore them (omma \
                  restore)"
             )));
@@ -105,9 +105,9 @@ mod tests {
     #[test]
     fn data_of_another_version_are_left_alone() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("node.json"), r#"{"format": 1, "node_id": 7}"#).unwrap();
+        std::fs::write(dir.path().join("node.json"), r#"{"format": 2, "node_id": 7}"#).unwrap();
         let error = Identity::open(dir.path()).unwrap_err().to_string();
-        assert!(error.contains("have format 1") && error.contains("omma backup"), "{error}");
+        assert!(error.contains("have format 2") && error.contains("omma backup"), "{error}");
     }
 
     #[test]

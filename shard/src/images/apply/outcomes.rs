@@ -69,7 +69,7 @@ pub(in crate::images) fn between(
     table.range(first..end).map(|entry| open_message("outcome", &entry?.1))
 }
 
-/// The log index up to which outcomes are forgotten. A table without one comes from a snapshot or an earlier version: its
+/// The log index up to which outcomes are forgotten. A table without one comes from a snapshot: its
 /// outcomes get their entries under request ids now.
 pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
     if let Some(value) = table.get(keys::FORGOTTEN)? {

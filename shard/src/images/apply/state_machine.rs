@@ -245,7 +245,7 @@ impl<'a> PendingChanges<'a> {
             Some(old) => (PutEffect::Replaced, self.remove_record(uid, old)?),
         };
         // These only tell when the record must be replaced. They are not stored.
-        (record.reencoded, record.new_thumbnail, record.expected_etag) = (false, false, None);
+        (record.reencoded, record.expected_etag) = (false, None);
         if record.create_micros == 0 && now != 0 {
             record.create_micros = replaced.unwrap_or(now);
         }

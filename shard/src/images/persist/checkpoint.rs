@@ -104,7 +104,7 @@ fn write_durably(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
 /// A checkpoint on disk.
 pub(in crate::images) struct Checkpoint {
     pub(in crate::images) covered: CheckpointExtent,
-    /// The collection at that time; `None` in checkpoints of older versions.
+    /// The collection at that time.
     pub(in crate::images) collection: Option<StoredCollection>,
     pub(in crate::images) graph: PartReader,
     pub(in crate::images) attributes: PartReader,

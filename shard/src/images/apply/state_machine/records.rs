@@ -136,7 +136,7 @@ impl PendingChanges<'_> {
             return Ok(is_same);
         }
         let is_same = self.embedding(uid, key)?.is_some_and(|embedding| embedding == record.embedding);
-        if !is_same || !record.new_thumbnail {
+        if !is_same || record.thumbnail.is_empty() {
             return Ok(is_same);
         }
         Ok(match self.records.get(&(uid, key)).and_then(Option::as_ref) {

@@ -80,24 +80,22 @@ fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
 fn a_new_thumbnail_replaces_another_or_none() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
-    let mut effect = |index, thumbnail: &'static str, new_thumbnail| {
+    let mut effect = |index, thumbnail: &'static str| {
         let record = PutRecord {
             id: "a".into(),
             embedding: omma_common::vector::to_bytes(&[1.0, 0.0]),
             content_digest: vec![7].into(),
             thumbnail: thumbnail.into(),
             reencoded: true,
-            new_thumbnail,
             ..PutRecord::default()
         };
         let put = Command::Put(PutRecords { dimension: 2, records: vec![record], ..PutRecords::default() });
         run(&mut p, index, &crate::images::apply::command::encode("", 1, put)).effects().next()
     };
-    assert_eq!(effect(1, "", false), Some(PutEffect::Created));
-    assert_eq!(effect(2, "old", false), Some(PutEffect::Unchanged), "as replicas of older versions decide");
-    assert_eq!(effect(3, "old", true), Some(PutEffect::Replaced));
-    assert_eq!(effect(4, "new", true), Some(PutEffect::Replaced));
-    assert_eq!(effect(5, "new", true), Some(PutEffect::Unchanged));
+    assert_eq!(effect(1, ""), Some(PutEffect::Created));
+    assert_eq!(effect(3, "old"), Some(PutEffect::Replaced));
+    assert_eq!(effect(4, "new"), Some(PutEffect::Replaced));
+    assert_eq!(effect(5, "new"), Some(PutEffect::Unchanged));
 }
 
 #[test]
