@@ -6,6 +6,7 @@ use prost_types::Timestamp;
 
 use super::lex::{Token, no_order, number_or_time, tokens};
 use super::{all_of, any_of, at_least, at_most, between, equals, exists, greater_than, is_in, less_than, not};
+use crate::limits::MAX_ATTRIBUTE_NAME_BYTES;
 use omma_proto::attributes;
 
 /// The grammar of [`parse`].
@@ -249,6 +250,10 @@ impl Parser {
             Token::Name(name) => name,
             _ => return Err(self.expected("the name of an attribute")),
         };
+        // A list of days repeats the name thousands of times.
+        if name.len() > MAX_ATTRIBUTE_NAME_BYTES {
+            return Err(self.expected(&format!("a name of at most {MAX_ATTRIBUTE_NAME_BYTES} bytes")));
+        }
         let name = name.clone();
         self.next += 1;
         Ok(name)

@@ -1,4 +1,4 @@
-//! Aliases of collections. The caller needs the rights to an alias's name and to each collection that it names, before
+//! Aliases of collections. A change needs the rights to the alias's name and to each collection that it names, before
 //! and after.
 
 use omma_common::error::{ApiError, Reason};
@@ -62,10 +62,10 @@ pub(super) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
 pub(super) async fn get(context: Context, request: pb::GetAliasRequest) -> Result<pb::GetAliasResponse, ApiError> {
     let name = request.name;
     validate::collection_name("name", &name)?;
-    match owner(&context, &name).await? {
-        collection if collection.is_empty() => Err(not_found(name)),
-        collection => Ok(pb::GetAliasResponse { alias: Some(pb::Alias { name, collection }) }),
-    }
+    let collection = context.cluster().fresh_map(context.deadline).await?.aliases.get(&name).cloned();
+    context.caller.authorise_collection(collection.as_ref().unwrap_or(&name), &name)?;
+    let collection = collection.ok_or_else(|| not_found(name.clone()))?;
+    Ok(pb::GetAliasResponse { alias: Some(pb::Alias { name, collection }) })
 }
 
 pub(super) async fn list(context: Context, _: pb::ListAliasesRequest) -> Result<pb::ListAliasesResponse, ApiError> {

@@ -12,7 +12,8 @@ use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 use prost_types::Timestamp;
 
-use super::{request_id_or_new, validate};
+use super::request_id::WriteId;
+use super::validate;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::config::Limits;
 use crate::context::Context;
@@ -142,15 +143,15 @@ pub(super) async fn restore(
     collection: Arc<Collection>,
     request: Arc<pb::RestoreImagesRequest>,
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
-    validate::request_id(&request.request_id)?;
+    let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
     let (cluster, deadline, limits) = (context.cluster(), context.deadline, &stored(context.coordinator.limits));
     let checked = |(i, image)| record(&format!("images[{i}]"), image, collection.dimension(), limits);
     let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
-    let (collection, records, request_id) = (&collection, &records, &request_id_or_new(&request.request_id));
+    let (collection, records) = (&collection, &records);
     let send = |map: Arc<ClusterMap>| async move {
         let writes = by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| {
-            let (header, request_id) = (Some(collection.header(group)), request_id.clone());
+            let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
             call_leader(cluster, group, deadline, node::ImportRecordsRequest { header, records, request_id })
         });
         // A group that has written its records already repeats its answer. An unknown outcome ends the call.

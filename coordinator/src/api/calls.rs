@@ -90,7 +90,7 @@ fn of_collections(t: &mut Table) {
     t.call(Read, aliases::list, |_| Deferred).plain(GET, "/v1/aliases");
     t.call(Admin, aliases::set, |m| Collection(&m.collection)).plain(PUT, "/v1/aliases/{alias}");
     t.call(Admin, aliases::delete, |m| Collection(&m.name)).plain(DELETE, "/v1/aliases/{alias}");
-    t.call(Read, aliases::get, |m| Collection(&m.name)).plain(GET, "/v1/aliases/{alias}");
+    t.call(Read, aliases::get, |m| CollectionOrAlias(&m.name)).plain(GET, "/v1/aliases/{alias}");
 }
 
 #[cfg(test)]

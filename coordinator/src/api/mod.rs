@@ -34,7 +34,6 @@ use std::sync::Arc;
 use tonic::{Response, Status};
 
 pub(crate) use self::calls::CALLS;
-use self::request_id::request_id_or_new;
 use crate::context::Coordinator;
 
 type RpcResult<T> = Result<Response<T>, Status>;

@@ -1,12 +1,14 @@
 //! What a route takes and answers. The router and the OpenAPI document follow from it.
 
+use std::collections::BTreeMap;
+
 use axum::http::Method;
 use futures::future::BoxFuture;
 use omma_common::error::ApiError;
 use prost::Message;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value};
 
 use super::call::Call;
@@ -88,6 +90,11 @@ async fn serve<Req: Message + 'static, Res: Message + Default + Serialize + 'sta
 /// Reads the body as a message, and adds the fields from the rest of the request.
 fn message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest) -> Result<Req, ApiError> {
     let (mut message, others) = (rest_request.json::<Req>()?, rest_request.parameters::<Req>()?);
+    // The message has more fields than the body may have. One that contradicts the path must not be ignored.
+    let given: BTreeMap<String, IgnoredAny> = rest_request.json()?;
+    if let Some(name) = given.keys().find(|name| !rest_request.known.body.contains_key(*name)) {
+        return Err(ApiError::field(name, "does not belong in the body of this call"));
+    }
     message.merge(others.encode_to_vec().as_slice()).map_err(|e| ApiError::field("body", e))?;
     Ok(message)
 }
@@ -121,12 +128,19 @@ impl Route {
     }
 
     /// The schemas of those fields of the RPC's request that are neither in the path nor in headers.
-    pub(super) fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+    fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut fields = properties((self.request)(generator));
         for name in self.path_parameters() {
             fields.remove(name).or_else(|| fields.remove("name"));
         }
         fields.retain(|name, _| !NO_PARAMETERS.contains(&name.as_str()));
+        fields
+    }
+
+    /// The schemas of the fields of a [`BodyKind::Request`].
+    pub(super) fn body_fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let mut fields = self.fields(generator);
+        fields.retain(|name, _| !COMMON_PARAMETERS.contains(&name.as_str()));
         fields
     }
 

@@ -23,13 +23,15 @@ pub(super) struct Error {
 #[derive(Debug)]
 pub(super) struct RestError {
     rpc_status: RpcStatus,
+    /// Whether it is the error of an RPC, which names fields as the protocol does.
+    is_of_rpc: bool,
     /// Replaces the HTTP status that belongs to the code.
     status: Option<StatusCode>,
 }
 
 impl From<RpcStatus> for RestError {
     fn from(rpc_status: RpcStatus) -> Self {
-        Self { rpc_status, status: None }
+        Self { rpc_status, is_of_rpc: true, status: None }
     }
 }
 
@@ -42,7 +44,7 @@ impl From<Status> for RestError {
 
 impl From<ApiError> for RestError {
     fn from(error: ApiError) -> Self {
-        error.to_status().into()
+        Self { is_of_rpc: false, ..error.to_status().into() }
     }
 }
 
@@ -58,7 +60,8 @@ impl RestError {
 
     /// The error in its JSON form. The prefix `within` is removed from the paths of fields.
     pub(super) fn failure(&self, within: &str) -> Failure {
-        Failure::from(&self.rpc_status).within(within)
+        let failure = Failure::from(&self.rpc_status);
+        if self.is_of_rpc { failure.with_json_names().within(within) } else { failure }
     }
 
     /// The error as an HTTP answer. For `within` see [`RestError::failure`].

@@ -7,10 +7,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_PUT_IMAGES;
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
+use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
 use omma_proto::{json, v1 as pb};
+use prost::Message;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +20,7 @@ use super::call::Call;
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
 use super::failure::RestError;
-use super::form::Form;
+use super::form::{Form, FormFile};
 use super::request::{COMMON_PARAMETERS, RestRequest};
 use super::response::{Answer, cached_response, json_response};
 
@@ -128,12 +130,22 @@ fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
 
 /// The images of a form: each file is one, with its name as the id. The other fields are attributes of all.
 fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
-    let images = form.files.iter().map(|file| {
-        let mut image = picture(&file.name, file.data.clone());
-        add_attributes(&mut image, &form.texts)?;
-        Ok(image)
+    let mut common = pb::NewImage::default();
+    add_attributes(&mut common, &form.texts)?;
+    // Each file gets a copy, long before the API checks the limits.
+    let strings = common.attributes.values().map(|value| match &value.kind {
+        Some(Kind::StringListValue(list)) => list.values.len(),
+        _ => 0,
     });
-    images.collect()
+    if common.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || strings.sum::<usize>() > MAX_LIST_STRINGS {
+        let limits = format!("{MAX_ATTRIBUTE_BYTES} bytes, and {MAX_LIST_STRINGS} strings in lists");
+        return Err(ApiError::field("attributes", format!("are too large: an image may have {limits}")));
+    }
+    let image = |file: &FormFile| pb::NewImage {
+        attributes: common.attributes.clone(),
+        ..picture(&file.name, file.data.clone())
+    };
+    Ok(form.files.iter().map(image).collect())
 }
 
 #[derive(Serialize, JsonSchema)]

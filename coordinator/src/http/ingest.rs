@@ -152,7 +152,7 @@ pub(crate) fn ingest() -> Endpoint {
 async fn serve(call: Call) -> Answer {
     let Call { gateway, rpc, connection, rest_request, body } = call;
     let common: pb::IngestImagesRequest = rest_request.parameters()?;
-    check_request_id(&common.request_id).map_err(|problem| ApiError::field("request_id", problem))?;
+    check_request_id(&common.request_id).map_err(|problem| ApiError::field("Idempotency-Key", problem))?;
     let (errors, refused) = mpsc::channel(16);
     let lines = Lines {
         gateway: gateway.clone(),

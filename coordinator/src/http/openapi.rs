@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::endpoint::{BodyKind, Route, properties};
 use super::failure::Error;
-use super::request::{COMMON_PARAMETERS, SESSION};
+use super::request::SESSION;
 
 const JSON: &str = "application/json";
 const LINES: &str = "application/x-ndjson";
@@ -20,6 +20,8 @@ pub(super) fn document(routes: &[Route]) -> Value {
     for route in routes {
         paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut generator);
     }
+    let mut schemas = generator.take_definitions(true);
+    schemas.values_mut().for_each(join_values);
     json!({
         "openapi": "3.1.0",
         "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION") },
@@ -27,9 +29,22 @@ pub(super) fn document(routes: &[Route]) -> Value {
         "paths": paths,
         "components": {
             "securitySchemes": { "key": { "type": "http", "scheme": "bearer" } },
-            "schemas": generator.take_definitions(true),
+            "schemas": schemas,
         },
     })
+}
+
+/// Makes one `enum` of the alternatives of which each is a name with its comment. Generators of clients stumble over those.
+fn join_values(schema: &mut Value) {
+    let Some(alternatives) = schema["oneOf"].as_array() else { return };
+    let (mut names, mut description) = (Vec::new(), schema["description"].as_str().unwrap_or_default().to_owned());
+    for alternative in alternatives {
+        names.extend(alternative["enum"].as_array().into_iter().flatten().chain(alternative.get("const")));
+        if let Some(comment) = alternative["description"].as_str() {
+            description += &format!("\n- {}: {comment}", alternative["const"]);
+        }
+    }
+    *schema = json!({ "type": "string", "enum": names, "description": description });
 }
 
 fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
@@ -90,8 +105,7 @@ fn body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {
     Some(match route.endpoint.body {
         BodyKind::Nothing => return None,
         BodyKind::Request => {
-            let mut fields = route.fields(generator);
-            fields.retain(|name, _| !COMMON_PARAMETERS.contains(&name.as_str()));
+            let fields = route.body_fields(generator);
             if fields.is_empty() {
                 return None;
             }

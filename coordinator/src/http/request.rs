@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, header};
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Number, Value, json};
 
 use super::form::Form;
 
@@ -16,6 +16,14 @@ pub(super) const SESSION: &str = "omma-session-token";
 /// Parameters that every route allows, even if its RPC has no use for them.
 pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"];
 
+/// The names that a route knows, with their schemas.
+#[derive(Debug, Default)]
+pub(super) struct Known {
+    pub(super) parameters: Map<String, Value>,
+    /// The fields of a body that is the RPC's request.
+    pub(super) body: Map<String, Value>,
+}
+
 /// An HTTP request of the REST API.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RestRequest {
@@ -23,8 +31,7 @@ pub(super) struct RestRequest {
     pub(super) path: HashMap<String, String>,
     /// The parameters of the query string, decoded and in order.
     pub(super) query: Vec<(String, String)>,
-    /// The parameters that the route knows, with their schemas.
-    pub(super) known: Arc<Map<String, Value>>,
+    pub(super) known: Arc<Known>,
     pub(super) headers: HeaderMap,
     /// Empty until the body is read, and if that is a form.
     pub(super) body: Bytes,
@@ -44,9 +51,9 @@ impl RestRequest {
 
     /// Refuses parameters that the route does not know.
     pub(super) fn check_names(&self) -> Result<(), ApiError> {
-        let is_known = |name: &str| self.known.contains_key(name) || COMMON_PARAMETERS.contains(&name);
+        let is_known = |name: &str| self.known.parameters.contains_key(name) || COMMON_PARAMETERS.contains(&name);
         let Some((name, _)) = self.texts().find(|(name, _)| !is_known(name)) else { return Ok(()) };
-        let known: Vec<_> = self.known.keys().map(String::as_str).collect();
+        let known: Vec<_> = self.known.parameters.keys().map(String::as_str).collect();
         let advice = if known.is_empty() { "it has none".to_owned() } else { format!("it has {}", known.join(", ")) };
         Err(ApiError::field(name, format!("is not a parameter of this path; {advice}")))
     }
@@ -54,12 +61,12 @@ impl RestRequest {
     /// A `T` with those of its fields that are in the path, among the route's parameters, or in headers.
     pub(super) fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let mut given = BTreeMap::<&str, Vec<&str>>::new();
-        for (name, text) in self.texts().filter(|(name, _)| self.known.contains_key(name)) {
+        for (name, text) in self.texts().filter(|(name, _)| self.known.parameters.contains_key(name)) {
             given.entry(name).or_default().push(text);
         }
         let mut fields = Map::new();
         for (name, texts) in given {
-            add::<T>(&mut fields, name, typed(name, &texts, &self.known[name])?)?;
+            add::<T>(&mut fields, name, typed(name, &texts, &self.known.parameters[name])?)?;
         }
         for (name, text) in &self.path {
             if !add::<T>(&mut fields, name, json!(text))? {
@@ -73,7 +80,9 @@ impl RestRequest {
             add::<T>(&mut fields, "request_id", json!(key))?;
         }
         if !tokens.is_empty() {
-            add::<T>(&mut fields, "session_tokens", tokens.split(',').map(str::trim).collect())?;
+            add::<T>(&mut fields, "session_tokens", tokens.split(',').map(str::trim).collect()).map_err(|_| {
+                ApiError::field(SESSION, "must be the session tokens of writes, with commas between them")
+            })?;
         }
         T::deserialize(Value::Object(fields)).map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))
     }
@@ -100,15 +109,15 @@ impl RestRequest {
 /// The JSON value of a parameter with this schema.
 fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> {
     let is = |kind: &str| schema["type"] == kind || schema["type"][0] == kind;
-    match texts {
-        texts if is("array") => Ok(json!(texts)),
-        [text] if is("integer") || is("number") || is("boolean") => {
-            let value = serde_json::from_str(text).ok().filter(|value: &Value| !value.is_null());
-            value.ok_or_else(|| ApiError::field(name, format!("cannot be {text:?}")))
-        }
-        [text] => Ok(json!(text)),
-        _ => Err(repeated(name)),
-    }
+    let value = match texts {
+        texts if is("array") => Some(json!(texts)),
+        [text] if is("integer") => text.parse::<i64>().ok().map(Value::from),
+        [text] if is("number") => text.parse().ok().and_then(Number::from_f64).map(Value::from),
+        [text] if is("boolean") => text.parse::<bool>().ok().map(Value::from),
+        [text] => Some(json!(text)),
+        _ => return Err(repeated(name)),
+    };
+    value.ok_or_else(|| ApiError::field(name, format!("cannot be {:?}", texts.concat())))
 }
 
 /// Adds a field if `T` has it, and returns whether it has. All fields of `T` must have a default.

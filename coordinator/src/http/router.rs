@@ -4,21 +4,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequestParts, Path};
 use axum::http::{Request, StatusCode};
 use axum::routing::{MethodFilter, get, on};
 use omma_common::error::ApiError;
 use omma_common::serve::ConnectInfo;
 use schemars::SchemaGenerator;
-use serde_json::{Map, Value};
 use tonic::Code;
 
 use super::call::{Call, Gateway};
-use super::endpoint::Route;
+use super::endpoint::{BodyKind, Route};
 use super::failure::{RestError, not_found};
 use super::page::PageConfig;
-use super::request::RestRequest;
+use super::request::{Known, RestRequest};
 use super::response::{Answer, json_response};
 use super::{conditions, openapi, page};
 
@@ -26,7 +25,8 @@ use super::{conditions, openapi, page};
 pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: PageConfig) -> Router {
     let mut router = Router::new();
     for route in routes {
-        let (gateway, known) = (gateway.clone(), Arc::new(route.parameters(&mut SchemaGenerator::default())));
+        let (gateway, generator) = (gateway.clone(), &mut SchemaGenerator::default());
+        let known = Arc::new(Known { parameters: route.parameters(generator), body: route.body_fields(generator) });
         let handler = async move |request| {
             let answer = answer(route, known.clone(), gateway.clone(), request).await;
             answer.unwrap_or_else(|failure| failure.answer(""))
@@ -54,13 +54,16 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: P
         })
 }
 
-/// `known`: the parameters of the route.
-async fn answer(route: &Route, known: Arc<Map<String, Value>>, gateway: Gateway, request: Request<Body>) -> Answer {
+async fn answer(route: &Route, known: Arc<Known>, gateway: Gateway, request: Request<Body>) -> Answer {
     let (mut parts, body) = request.into_parts();
     let path = Path::<HashMap<String, String>>::from_request_parts(&mut parts, &()).await;
     let Path(path) = path.map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))?;
     let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
     conditions::check(&route.method, route.path, &parts.headers)?;
+    // It may have a filter or a condition.
+    if matches!(route.endpoint.body, BodyKind::Nothing) && body.size_hint().lower() > 0 {
+        return Err(ApiError::field("body", "would be ignored: this route takes none").into());
+    }
     let connection = parts.extensions.remove::<ConnectInfo>();
     let rest_request = RestRequest { path, query, known, headers: parts.headers, ..Default::default() };
     if !route.endpoint.takes_attributes {

@@ -114,6 +114,9 @@ impl JsonQuery {
             }
             _ => return Err(ApiError::field(format!("{path}parts"), "cannot be combined with another target")),
         };
+        if self.group_by.is_none() && self.group_size != 0 {
+            return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
+        }
         let group_by = self.group_by.map(|attribute| pb::GroupBy { attribute, max_hits: self.group_size });
         Ok(pb::Query {
             target,

@@ -138,6 +138,19 @@ async fn pictures_can_be_sent_as_forms() {
 }
 
 #[tokio::test]
+async fn what_would_be_ignored_or_multiplied_is_refused() {
+    let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
+    let (api, arrived) = api(&[&key]);
+    let without_body = CALLS.routes.iter().filter(|route| ["GET", "DELETE"].contains(&route.method.as_str()));
+    let with_filter = |route| request(route, "", Some(&key)).body(Body::from(r#"{"filter": "a = 1"}"#)).unwrap();
+    let large = form("images", &["a.jpg", &"x".repeat(200_000)], &key);
+    for request in without_body.map(with_filter).chain([large]) {
+        assert_eq!(api.clone().oneshot(request).await.unwrap().status(), StatusCode::BAD_REQUEST);
+    }
+    assert!(arrived.lock().iter().all(|(_, bytes)| bytes.is_empty()));
+}
+
+#[tokio::test]
 async fn errors_name_what_is_wrong_in_a_body() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, arrived) = api(&[&key]);
@@ -150,6 +163,10 @@ async fn errors_name_what_is_wrong_in_a_body() {
         ("search?filter=a%3D1", r#"{"like": "a", "filter": "b = 1"}"#, 400, "filter is given more than once"),
         ("images", r#"{"images": [{"id": "a", "picture": "!"}]}"#, 400, "images[0].picture"),
         ("images", r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#, 400, "null"),
+        ("search?attributes=1", r#"{"like": "a"}"#, 400, "attributes cannot be"),
+        ("search?group_size=2", r#"{"like": "a"}"#, 400, "needs group_by"),
+        ("delete", r#"{"collection": "other", "ids": ["a"]}"#, 400, "collection does not belong"),
+        ("delete", r#"["other", ["a"]]"#, 400, "body"),
         ("delete", "[", 400, "body"),
         ("delete", &format!(r#"{{"ids": [{}""]}}"#, r#""","#.repeat(1024)), 400, "1024"),
         ("delete", &" ".repeat(2 << 20), 413, "body"),

@@ -109,6 +109,7 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
             metadata.collections.retain(|c| c.collection.as_ref().unwrap().uid != r.collection_uid);
             Outcome::Done(pb::Collection::default())
         }
+        Command::RememberRequest(_) => Outcome::Done(pb::Collection::default()),
         _ => refusal(node::MetadataRefusal::Invalid),
     }
 }

@@ -18,7 +18,8 @@ use serde_json::{Value, json};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Routes that only read, although their method is not GET.
-const READS: [&str; 3] = [
+const READS: [&str; 4] = [
+    "POST /v1/collections/{collection}/backup",
     "POST /v1/collections/{collection}/get",
     "POST /v1/collections/{collection}/search",
     "POST /v1/collections/{collection}/search/batch",
@@ -43,7 +44,11 @@ const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
 const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 
 /// The cases of images, which run once more through an alias that is switched in between.
-const OF_IMAGES: [(&str, &str); 6] = [
+const OF_IMAGES: [(&str, &str); 7] = [
+    (
+        "POST /v1/collections/{collection}/restore",
+        r#"POST collections/$/restore {"images": [{"id": "a", "embedding": "AACAPwAAAAA="}]}"#,
+    ),
     ("PUT /v1/collections/{collection}/images/{id}", r#"PUT collections/$/images/a {"embedding": [1, 1]}"#),
     (
         "POST /v1/collections/{collection}/images",

@@ -178,7 +178,10 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     ] {
         let uri = format!("http://127.0.0.1:{}{PICTURES}/images{path}", rest.port);
         let request = Request::builder().method(method).uri(uri).header(name, value);
-        let answer = rest.http.request(request.body(Full::new(one.clone()))?).await?;
+        let answer = rest
+            .http
+            .request(request.body(Full::new(if method == "PUT" { one.clone() } else { Bytes::new() }))?)
+            .await?;
         ensure!(answer.status() == status, "{method} {path}, {name}: {value}: {answer:?}");
     }
     rest.put("a%2Fb%20%231.jpg", "price=5&colour=red", &one).await?;

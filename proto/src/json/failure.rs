@@ -35,11 +35,16 @@ impl From<&Status> for Failure {
         let fields = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
         let fields = fields.map(|bad| FieldFailure { field: bad.field.clone(), description: bad.description.clone() });
         let reason = details.error_info().map(|info| info.reason.clone()).unwrap_or_default();
-        Self { code, reason, message: status.message.clone(), fields: fields.collect() }.renamed(json_path)
+        Self { code, reason, message: status.message.clone(), fields: fields.collect() }
     }
 }
 
 impl Failure {
+    /// Gives the fields that an RPC has refused their names in JSON.
+    pub fn with_json_names(self) -> Self {
+        self.renamed(json_path)
+    }
+
     /// Names fields from within the part at `prefix`, such as `images[0].`, for a request that is only this part.
     pub fn within(self, prefix: &str) -> Self {
         self.renamed(|path| path.strip_prefix(prefix).unwrap_or(path).to_owned())
@@ -57,7 +62,7 @@ impl Failure {
     }
 
     pub fn serialize<S: Serializer>(status: &Option<Status>, to: S) -> Result<S::Ok, S::Error> {
-        status.as_ref().map(Self::from).serialize(to)
+        status.as_ref().map(|status| Self::from(status).with_json_names()).serialize(to)
     }
 }
 

@@ -49,7 +49,8 @@ impl ShardApi {
         let (records, put_micros) = (request.records, crate::images::now_micros());
         let (dimension, quantization) = (header.dimension, header.quantization);
         let command = Command::Put(PutRecords { dimension, records, quantization, put_micros, ..Default::default() });
-        let (_, applied_index) = shard.propose(&request.request_id, header.collection_uid, command, deadline).await?;
+        let command = self.command(&header, request.request_id, command);
+        let (_, applied_index) = shard.propose_command(command, deadline).await?;
         Ok(ImportRecordsResponse { applied_index })
     }
 }

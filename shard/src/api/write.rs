@@ -90,7 +90,7 @@ impl ShardApi {
     }
 
     /// The command of a client's request.
-    fn command(&self, header: &GroupRequestHeader, request_id: String, command: Command) -> ImageCommand {
+    pub(super) fn command(&self, header: &GroupRequestHeader, request_id: String, command: Command) -> ImageCommand {
         let request_scope = header.request_scope;
         ImageCommand { request_id, request_scope, collection_uid: header.collection_uid, command: Some(command) }
     }
@@ -108,7 +108,11 @@ impl LocalReplica {
         self.propose_command(command::new(request_id, uid, command), deadline).await
     }
 
-    async fn propose_command(&self, command: ImageCommand, deadline: Deadline) -> ApiResult<(ImageOutcome, u64)> {
+    pub(super) async fn propose_command(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> ApiResult<(ImageOutcome, u64)> {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
         drop(command);
         let proposed = self.replica.propose(bytes.into(), deadline).await?;

@@ -3,7 +3,7 @@ use omma_proto::v1::PutEffect;
 use proptest::prelude::*;
 
 use super::*;
-use crate::api::request_id_or_new;
+use crate::api::request_id::request_id_or_new;
 
 fn map(groups: u32) -> ClusterMap {
     let width = 4096 / groups;
