@@ -1740,6 +1740,754 @@ impl ImageRefusal {
         }
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetMetadataRequest {
+    #[prost(bool, tag = "1")]
+    pub linearizable: bool,
+    /// Omit the metadata if the node has no newer version than this.
+    #[prost(uint64, tag = "2")]
+    pub known_version: u64,
+    /// Always return the metadata if the node belongs to another cluster than this.
+    #[prost(string, tag = "3")]
+    pub known_cluster_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GetMetadataRequest {
+    const NAME: &'static str = "GetMetadataRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetMetadataRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetMetadataRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetMetadataResponse {
+    /// Absent if it is not newer than known_version.
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<Metadata>,
+    /// Leaders that this node knows, so that a coordinator need not search for them.
+    #[prost(message, repeated, tag = "2")]
+    pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
+    /// That of this node's model; absent if that is not the cluster's model. It is not replicated, so that it can be
+    /// improved without a new cluster.
+    #[prost(message, optional, tag = "3")]
+    pub calibration: ::core::option::Option<Calibration>,
+}
+impl ::prost::Name for GetMetadataResponse {
+    const NAME: &'static str = "GetMetadataResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetMetadataResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetMetadataResponse".into()
+    }
+}
+/// What a model's scores mean, for each kind of query. Absent: not known.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Calibration {
+    #[prost(message, optional, tag = "1")]
+    pub pictures: ::core::option::Option<ScoreScale>,
+    #[prost(message, optional, tag = "2")]
+    pub texts: ::core::option::Option<ScoreScale>,
+}
+impl ::prost::Name for Calibration {
+    const NAME: &'static str = "Calibration";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Calibration".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Calibration".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct ScoreScale {
+    /// The usual score of images that have nothing to do with the query.
+    #[prost(float, tag = "1")]
+    pub unrelated: f32,
+    /// The lowest score of images that match. Greater than unrelated.
+    #[prost(float, tag = "2")]
+    pub alike: f32,
+}
+impl ::prost::Name for ScoreScale {
+    const NAME: &'static str = "ScoreScale";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ScoreScale".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ScoreScale".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeaderHint {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(uint64, tag = "2")]
+    pub leader_node_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+}
+impl ::prost::Name for LeaderHint {
+    const NAME: &'static str = "LeaderHint";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.LeaderHint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.LeaderHint".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProposeMetadataRequest {
+    #[prost(message, optional, tag = "1")]
+    pub command: ::core::option::Option<MetadataCommand>,
+}
+impl ::prost::Name for ProposeMetadataRequest {
+    const NAME: &'static str = "ProposeMetadataRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ProposeMetadataRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ProposeMetadataRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProposeMetadataResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<MetadataOutcome>,
+}
+impl ::prost::Name for ProposeMetadataResponse {
+    const NAME: &'static str = "ProposeMetadataResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ProposeMetadataResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ProposeMetadataResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiscoverRequest {}
+impl ::prost::Name for DiscoverRequest {
+    const NAME: &'static str = "DiscoverRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DiscoverRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DiscoverRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiscoverResponse {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// Empty if the node does not belong to a cluster yet.
+    #[prost(string, tag = "3")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub encoder: ::core::option::Option<super::super::v1::EncoderStatus>,
+    #[prost(string, tag = "5")]
+    pub zone: ::prost::alloc::string::String,
+    /// The node's metadata group has started: a cluster exists or is being formed.
+    #[prost(bool, tag = "6")]
+    pub forming: bool,
+    /// The highest feature level that the node knows.
+    #[prost(uint32, tag = "7")]
+    pub feature_level: u32,
+}
+impl ::prost::Name for DiscoverResponse {
+    const NAME: &'static str = "DiscoverResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DiscoverResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DiscoverResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinRequest {
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+    /// Empty for a node without a cluster. Refused if it is another cluster.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// Vector space of the node's encoder. Refused if it is not that of the cluster.
+    #[prost(message, optional, tag = "3")]
+    pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
+}
+impl ::prost::Name for JoinRequest {
+    const NAME: &'static str = "JoinRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.JoinRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.JoinRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinResponse {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for JoinResponse {
+    const NAME: &'static str = "JoinResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.JoinResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.JoinResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod metadata_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The cluster map, the collections, and how a node joins.
+    #[derive(Debug, Clone)]
+    pub struct MetadataServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl MetadataServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> MetadataServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MetadataServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            MetadataServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns the node's copy of the metadata. On request it is linearizable, or NOT_LEADER if the node has none.
+        pub async fn get_metadata(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetMetadataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetMetadataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.MetadataService/GetMetadata",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.MetadataService", "GetMetadata"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Proposes a metadata command. Only for the metadata leader.
+        pub async fn propose_metadata(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProposeMetadataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProposeMetadataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.MetadataService/ProposeMetadata",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "omma.internal.v1.MetadataService",
+                        "ProposeMetadata",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
+        pub async fn discover(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiscoverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiscoverResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.MetadataService/Discover",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Discover"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Adds a node to the cluster, as a learner of the metadata group. Only for the metadata leader.
+        pub async fn join(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JoinRequest>,
+        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.MetadataService/Join",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Join"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod metadata_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with MetadataServiceServer.
+    #[async_trait]
+    pub trait MetadataService: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns the node's copy of the metadata. On request it is linearizable, or NOT_LEADER if the node has none.
+        async fn get_metadata(
+            &self,
+            request: tonic::Request<super::GetMetadataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetMetadataResponse>,
+            tonic::Status,
+        >;
+        /// Proposes a metadata command. Only for the metadata leader.
+        async fn propose_metadata(
+            &self,
+            request: tonic::Request<super::ProposeMetadataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProposeMetadataResponse>,
+            tonic::Status,
+        >;
+        /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
+        async fn discover(
+            &self,
+            request: tonic::Request<super::DiscoverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiscoverResponse>,
+            tonic::Status,
+        >;
+        /// Adds a node to the cluster, as a learner of the metadata group. Only for the metadata leader.
+        async fn join(
+            &self,
+            request: tonic::Request<super::JoinRequest>,
+        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
+    }
+    /// The cluster map, the collections, and how a node joins.
+    #[derive(Debug)]
+    pub struct MetadataServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> MetadataServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for MetadataServiceServer<T>
+    where
+        T: MetadataService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.internal.v1.MetadataService/GetMetadata" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetMetadataSvc<T: MetadataService>(pub Arc<T>);
+                    impl<
+                        T: MetadataService,
+                    > tonic::server::UnaryService<super::GetMetadataRequest>
+                    for GetMetadataSvc<T> {
+                        type Response = super::GetMetadataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetMetadataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MetadataService>::get_metadata(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetMetadataSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.MetadataService/ProposeMetadata" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProposeMetadataSvc<T: MetadataService>(pub Arc<T>);
+                    impl<
+                        T: MetadataService,
+                    > tonic::server::UnaryService<super::ProposeMetadataRequest>
+                    for ProposeMetadataSvc<T> {
+                        type Response = super::ProposeMetadataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProposeMetadataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MetadataService>::propose_metadata(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProposeMetadataSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.MetadataService/Discover" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiscoverSvc<T: MetadataService>(pub Arc<T>);
+                    impl<
+                        T: MetadataService,
+                    > tonic::server::UnaryService<super::DiscoverRequest>
+                    for DiscoverSvc<T> {
+                        type Response = super::DiscoverResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiscoverRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MetadataService>::discover(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiscoverSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.MetadataService/Join" => {
+                    #[allow(non_camel_case_types)]
+                    struct JoinSvc<T: MetadataService>(pub Arc<T>);
+                    impl<
+                        T: MetadataService,
+                    > tonic::server::UnaryService<super::JoinRequest> for JoinSvc<T> {
+                        type Response = super::JoinResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JoinRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MetadataService>::join(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = JoinSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for MetadataServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.internal.v1.MetadataService";
+    impl<T> tonic::server::NamedService for MetadataServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaftVote {
     #[prost(uint64, tag = "1")]
@@ -4707,214 +5455,6 @@ impl ::prost::Name for DigestMark {
         "/omma.internal.v1.DigestMark".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetMetadataRequest {
-    #[prost(bool, tag = "1")]
-    pub linearizable: bool,
-    /// Omit the metadata if the node has no newer version than this.
-    #[prost(uint64, tag = "2")]
-    pub known_version: u64,
-    /// Always return the metadata if the node belongs to another cluster than this.
-    #[prost(string, tag = "3")]
-    pub known_cluster_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for GetMetadataRequest {
-    const NAME: &'static str = "GetMetadataRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetMetadataRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetMetadataRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetMetadataResponse {
-    /// Absent if it is not newer than known_version.
-    #[prost(message, optional, tag = "1")]
-    pub metadata: ::core::option::Option<Metadata>,
-    /// Leaders that this node knows, so that a coordinator need not search for them.
-    #[prost(message, repeated, tag = "2")]
-    pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
-    /// That of this node's model; absent if that is not the cluster's model. It is not replicated, so that it can be
-    /// improved without a new cluster.
-    #[prost(message, optional, tag = "3")]
-    pub calibration: ::core::option::Option<Calibration>,
-}
-impl ::prost::Name for GetMetadataResponse {
-    const NAME: &'static str = "GetMetadataResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.GetMetadataResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.GetMetadataResponse".into()
-    }
-}
-/// What a model's scores mean, for each kind of query. Absent: not known.
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
-pub struct Calibration {
-    #[prost(message, optional, tag = "1")]
-    pub pictures: ::core::option::Option<ScoreScale>,
-    #[prost(message, optional, tag = "2")]
-    pub texts: ::core::option::Option<ScoreScale>,
-}
-impl ::prost::Name for Calibration {
-    const NAME: &'static str = "Calibration";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.Calibration".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.Calibration".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
-pub struct ScoreScale {
-    /// The usual score of images that have nothing to do with the query.
-    #[prost(float, tag = "1")]
-    pub unrelated: f32,
-    /// The lowest score of images that match. Greater than unrelated.
-    #[prost(float, tag = "2")]
-    pub alike: f32,
-}
-impl ::prost::Name for ScoreScale {
-    const NAME: &'static str = "ScoreScale";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.ScoreScale".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.ScoreScale".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeaderHint {
-    #[prost(uint32, tag = "1")]
-    pub group_id: u32,
-    #[prost(uint64, tag = "2")]
-    pub leader_node_id: u64,
-    #[prost(uint64, tag = "3")]
-    pub term: u64,
-}
-impl ::prost::Name for LeaderHint {
-    const NAME: &'static str = "LeaderHint";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.LeaderHint".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.LeaderHint".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ProposeMetadataRequest {
-    #[prost(message, optional, tag = "1")]
-    pub command: ::core::option::Option<MetadataCommand>,
-}
-impl ::prost::Name for ProposeMetadataRequest {
-    const NAME: &'static str = "ProposeMetadataRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.ProposeMetadataRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.ProposeMetadataRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ProposeMetadataResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<MetadataOutcome>,
-}
-impl ::prost::Name for ProposeMetadataResponse {
-    const NAME: &'static str = "ProposeMetadataResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.ProposeMetadataResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.ProposeMetadataResponse".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiscoverRequest {}
-impl ::prost::Name for DiscoverRequest {
-    const NAME: &'static str = "DiscoverRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.DiscoverRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.DiscoverRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiscoverResponse {
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    #[prost(string, tag = "2")]
-    pub address: ::prost::alloc::string::String,
-    /// Empty if the node does not belong to a cluster yet.
-    #[prost(string, tag = "3")]
-    pub cluster_id: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "4")]
-    pub encoder: ::core::option::Option<super::super::v1::EncoderStatus>,
-    #[prost(string, tag = "5")]
-    pub zone: ::prost::alloc::string::String,
-    /// The node's metadata group has started: a cluster exists or is being formed.
-    #[prost(bool, tag = "6")]
-    pub forming: bool,
-    /// The highest feature level that the node knows.
-    #[prost(uint32, tag = "7")]
-    pub feature_level: u32,
-}
-impl ::prost::Name for DiscoverResponse {
-    const NAME: &'static str = "DiscoverResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.DiscoverResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.DiscoverResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JoinRequest {
-    #[prost(message, optional, tag = "1")]
-    pub node: ::core::option::Option<Node>,
-    /// Empty for a node without a cluster. Refused if it is another cluster.
-    #[prost(string, tag = "2")]
-    pub cluster_id: ::prost::alloc::string::String,
-    /// Vector space of the node's encoder. Refused if it is not that of the cluster.
-    #[prost(message, optional, tag = "3")]
-    pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
-}
-impl ::prost::Name for JoinRequest {
-    const NAME: &'static str = "JoinRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.JoinRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.JoinRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct JoinResponse {
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for JoinResponse {
-    const NAME: &'static str = "JoinResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.JoinResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.JoinResponse".into()
-    }
-}
 /// Generated client implementations.
 pub mod shard_service_client {
     #![allow(
@@ -6323,546 +6863,6 @@ pub mod shard_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "omma.internal.v1.ShardService";
     impl<T> tonic::server::NamedService for ShardServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Generated client implementations.
-pub mod metadata_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// The cluster map, the collections, and how a node joins.
-    #[derive(Debug, Clone)]
-    pub struct MetadataServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl MetadataServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> MetadataServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> MetadataServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            MetadataServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns the node's copy of the metadata. On request it is linearizable, or NOT_LEADER if the node has none.
-        pub async fn get_metadata(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetMetadataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.MetadataService/GetMetadata",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.MetadataService", "GetMetadata"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Proposes a metadata command. Only for the metadata leader.
-        pub async fn propose_metadata(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ProposeMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProposeMetadataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.MetadataService/ProposeMetadata",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.internal.v1.MetadataService",
-                        "ProposeMetadata",
-                    ),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
-        pub async fn discover(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DiscoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiscoverResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.MetadataService/Discover",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Discover"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Adds a node to the cluster, as a learner of the metadata group. Only for the metadata leader.
-        pub async fn join(
-            &mut self,
-            request: impl tonic::IntoRequest<super::JoinRequest>,
-        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.MetadataService/Join",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Join"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod metadata_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with MetadataServiceServer.
-    #[async_trait]
-    pub trait MetadataService: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns the node's copy of the metadata. On request it is linearizable, or NOT_LEADER if the node has none.
-        async fn get_metadata(
-            &self,
-            request: tonic::Request<super::GetMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetMetadataResponse>,
-            tonic::Status,
-        >;
-        /// Proposes a metadata command. Only for the metadata leader.
-        async fn propose_metadata(
-            &self,
-            request: tonic::Request<super::ProposeMetadataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProposeMetadataResponse>,
-            tonic::Status,
-        >;
-        /// Returns the node's identity, and its cluster if it has one. Works before the node joins a cluster.
-        async fn discover(
-            &self,
-            request: tonic::Request<super::DiscoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiscoverResponse>,
-            tonic::Status,
-        >;
-        /// Adds a node to the cluster, as a learner of the metadata group. Only for the metadata leader.
-        async fn join(
-            &self,
-            request: tonic::Request<super::JoinRequest>,
-        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
-    }
-    /// The cluster map, the collections, and how a node joins.
-    #[derive(Debug)]
-    pub struct MetadataServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> MetadataServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for MetadataServiceServer<T>
-    where
-        T: MetadataService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.internal.v1.MetadataService/GetMetadata" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetMetadataSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::GetMetadataRequest>
-                    for GetMetadataSvc<T> {
-                        type Response = super::GetMetadataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetMetadataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::get_metadata(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetMetadataSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.internal.v1.MetadataService/ProposeMetadata" => {
-                    #[allow(non_camel_case_types)]
-                    struct ProposeMetadataSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::ProposeMetadataRequest>
-                    for ProposeMetadataSvc<T> {
-                        type Response = super::ProposeMetadataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ProposeMetadataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::propose_metadata(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ProposeMetadataSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.internal.v1.MetadataService/Discover" => {
-                    #[allow(non_camel_case_types)]
-                    struct DiscoverSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::DiscoverRequest>
-                    for DiscoverSvc<T> {
-                        type Response = super::DiscoverResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DiscoverRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::discover(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DiscoverSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.internal.v1.MetadataService/Join" => {
-                    #[allow(non_camel_case_types)]
-                    struct JoinSvc<T: MetadataService>(pub Arc<T>);
-                    impl<
-                        T: MetadataService,
-                    > tonic::server::UnaryService<super::JoinRequest> for JoinSvc<T> {
-                        type Response = super::JoinResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::JoinRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as MetadataService>::join(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = JoinSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for MetadataServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.internal.v1.MetadataService";
-    impl<T> tonic::server::NamedService for MetadataServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
