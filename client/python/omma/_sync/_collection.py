@@ -15,25 +15,18 @@ from omma._proto import api_pb2 as pb
 from omma._queries import Order, Part, Query
 from omma._settings import new_request_id
 from omma._sources import Source
-from omma._thumbnails import Thumbnails
 from omma._values import check_ids, check_number, check_text
 from omma._sync._batches import answers
-from omma._sync._connection import Connection
-from omma.errors import NotFoundError, from_status, invalid_argument
-from omma.results import EFFECTS, CollectionInfo, Effect, Facet, Hits, Image, Images, Report, unknown_words_message
+from omma._sync._calls import CollectionCalls, warn_about_unknown
+from omma.errors import NotFoundError, invalid_argument
+from omma.results import CollectionInfo, Effect, Facet, Hits, Image, Images, Report, unknown_words_message
 
 # Images per call. Each may have 64 KiB of attributes, and all must fit into one message.
 _PAGE_SIZE = 250
 _MAX_DELETED_IDS = _MAX_PAGE_SIZE = 1000
 
 
-def _warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
-    """Explains an unexpected result: a misspelled attribute is a common reason."""
-    for name in sorted(attributes):
-        warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
-
-
-class Collection:
+class Collection(CollectionCalls):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
@@ -41,10 +34,6 @@ class Collection:
 
     `where` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See `Where`.
     """
-
-    def __init__(self, connection: Connection, name: str) -> None:
-        self._connection, self.name = connection, name
-        self._thumbnails = Thumbnails(connection.settings, name)
 
     def __repr__(self) -> str:
         return f"<collection {self.name} at {self._connection.settings.target}>"
@@ -86,15 +75,6 @@ class Collection:
         image = new_image(id, picture, attributes, more)
         image.if_match, image.if_absent = stored.etag if stored else "", not stored
         return self._put(image)
-
-    def _put(self, image: pb.NewImage) -> Effect:
-        request = pb.PutImagesRequest(collection=self.name, images=[image], request_id=new_request_id())
-        response = self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
-        self._connection.session.record(response.session_token)
-        error = from_status(response.results[0].error)
-        if error:
-            raise error
-        return EFFECTS[response.results[0].effect]
 
     def ingest(
         self,
@@ -197,16 +177,12 @@ class Collection:
             collection=self.name, query=query, allow_partial=partial, include_attributes=True, **self._read_options()
         )
         response = self._connection.call("SearchService/Search", request, pb.SearchResponse)
-        _warn_about_unknown(response.unknown_attributes)
+        warn_about_unknown(response.unknown_attributes)
         if group_by and not any(group_by in hit.attributes for hit in response.hits):
             self._check_exists(group_by)
         if response.unknown_words:
             warnings.warn(unknown_words_message(response.unknown_words), stacklevel=2)
         return Hits._from_proto(response, self._thumbnails)
-
-    def _check_exists(self, attribute: str) -> None:
-        exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))
-        _warn_about_unknown((self._count(exists)).unknown_attributes, stacklevel=4)
 
     def search_many(
         self,
@@ -232,7 +208,7 @@ class Collection:
         for _, response in answers(self._connection, request, all_queries):
             results.append(Hits._from_proto(response, self._thumbnails))
             unknown.update(response.unknown_attributes)
-        _warn_about_unknown(unknown)
+        warn_about_unknown(unknown)
         if words := dict.fromkeys(word for hits in results for word in hits.unknown_words):
             warnings.warn(unknown_words_message(words), stacklevel=2)
         return results
@@ -342,7 +318,7 @@ class Collection:
     def count(self, where: Where | None = None) -> int:
         """Returns the number of images that satisfy the filter, or of all images."""
         counts = self._count(_filters.to_filter(where))
-        _warn_about_unknown(counts.unknown_attributes)
+        warn_about_unknown(counts.unknown_attributes)
         return counts.image_count
 
     def facet(self, attribute: str, *, where: Where | None = None, limit: int = 100) -> Facet:
@@ -358,10 +334,6 @@ class Collection:
         if not facet:
             self._check_exists(attribute)
         return facet
-
-    def _count(self, filter: pb.Filter | None, **options: Any) -> pb.CountImagesResponse:
-        request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
-        return self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
 
     def delete(self, *ids: str | Iterable[str], where: Where | None = None) -> int:
         """Deletes images by id, or all that satisfy a filter. Returns the number of deleted images.
@@ -396,27 +368,3 @@ class Collection:
         response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
         self._connection.session.record(response.session_token)
         return response.deleted_count > 0
-
-    def _delete_matching(self, where: Where) -> int:
-        matching = self.count(where)
-        if matching and matching == self.count():
-            message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
-            raise invalid_argument(f"{message}, or delete the collection")
-        condition, deleted = _filters.to_filter(where), 0
-        request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
-        while True:
-            response = self._connection.call(
-                "ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse
-            )
-            self._connection.session.record(response.session_token)
-            deleted += response.deleted_count
-            if not response.remaining_count:
-                return deleted
-            # All images that had an attribute of the filter may be gone by now.
-            request.allow_unknown_attributes = True
-            request.collection_uid, request.request_id = response.collection_uid, ""
-
-    def _read_options(self) -> dict[str, Any]:
-        """The consistency fields that all read requests have."""
-        settings, session = self._connection.settings, self._connection.session
-        return {"consistency": settings.consistency, "session_tokens": session.tokens()}

@@ -1,0 +1,74 @@
+"""The calls that the public methods of a collection are made of."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable
+from typing import Any
+
+from omma import _filters
+from omma._filters import Where
+from omma._proto import api_pb2 as pb
+from omma._settings import new_request_id
+from omma._thumbnails import Thumbnails
+from omma.aio._connection import Connection
+from omma.errors import from_status, invalid_argument
+from omma.results import EFFECTS, Effect
+
+
+def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
+    """Explains an unexpected result: a misspelled attribute is a common reason."""
+    for name in sorted(attributes):
+        warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
+
+
+class CollectionCalls:
+    """The private half of `Collection`."""
+
+    def __init__(self, connection: Connection, name: str) -> None:
+        self._connection, self.name = connection, name
+        self._thumbnails = Thumbnails(connection.settings, name)
+
+    async def _put(self, image: pb.NewImage) -> Effect:
+        request = pb.PutImagesRequest(collection=self.name, images=[image], request_id=new_request_id())
+        response = await self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
+        self._connection.session.record(response.session_token)
+        error = from_status(response.results[0].error)
+        if error:
+            raise error
+        return EFFECTS[response.results[0].effect]
+
+    async def _check_exists(self, attribute: str) -> None:
+        exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))
+        warn_about_unknown((await self._count(exists)).unknown_attributes, stacklevel=4)
+
+    async def _count(self, filter: pb.Filter | None, **options: Any) -> pb.CountImagesResponse:
+        request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
+        return await self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
+
+    async def _delete_matching(self, where: Where) -> int:
+        condition = _filters.to_filter(where)
+        counts = await self._count(condition)
+        warn_about_unknown(counts.unknown_attributes, stacklevel=4)
+        matching = counts.image_count
+        if matching and matching == (await self._count(None)).image_count:
+            message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
+            raise invalid_argument(f"{message}, or delete the collection")
+        deleted = 0
+        request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
+        while True:
+            response = await self._connection.call(
+                "ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse
+            )
+            self._connection.session.record(response.session_token)
+            deleted += response.deleted_count
+            if not response.remaining_count:
+                return deleted
+            # All images that had an attribute of the filter may be gone by now.
+            request.allow_unknown_attributes = True
+            request.collection_uid, request.request_id = response.collection_uid, ""
+
+    def _read_options(self) -> dict[str, Any]:
+        """The consistency fields that all read requests have."""
+        settings, session = self._connection.settings, self._connection.session
+        return {"consistency": settings.consistency, "session_tokens": session.tokens()}
