@@ -33,7 +33,7 @@ def use_generated_client(url: str, picture: Path) -> None:
     from generated.api.default import create_collection, list_images, put_image, search, set_alias
 
     client = Client(base_url=url)
-    made = create_collection.sync("photos", client=client, body=models.CreateCollectionBody(quantization="i8"))
+    made = create_collection.sync("photos", client=client, body=models.CreateCollectionBody(quantization=models.Quantization.I8))
     assert made.quantization == "i8", made
     set_alias.sync("live", client=client, body=models.SetAliasBody(collection="photos"))
     stored = put_image.sync("photos", "a.jpg", client=client, body=types.File(picture.read_bytes()))
