@@ -29,8 +29,10 @@ async fn main() -> Result<()> {
         Ok(encoder.encode(std::fs::read(path)?.into(), Flow::COMMON, deadline(), false).await?.embedding)
     });
     let pictures = pictures.await?;
-    let texts =
-        measure(&queries["texts"], async |text| Ok(encoder.embed_text(text, deadline()).await?.embedding)).await?;
+    let texts = measure(&queries["texts"], async |text| {
+        Ok(encoder.embed_text(text, deadline()).await?.embedding.ok_or("no known word")?)
+    })
+    .await?;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let memory: Vec<_> = status.lines().filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM")).collect();
     let space = &encoder.info().space_id;

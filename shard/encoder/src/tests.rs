@@ -101,7 +101,7 @@ async fn the_compact_model_has_a_space_of_its_own() {
     }
     assert!(near.iter().all(|near| *near > 0.9999) && far[1] < far[0], "{near:?} {far:?}");
     let compact = &compact;
-    let embed = |text| async move { compact.embed_text(text, deadline()).await.unwrap().embedding };
+    let embed = |text| async move { compact.embed_text(text, deadline()).await.unwrap().embedding.unwrap() };
     let (dog, puppy, ship) = (embed("a dog").await, embed("a puppy").await, embed("a ship").await);
     assert!(dog.len() == 512 && cosine(&dog, &puppy) > cosine(&dog, &ship));
 }
@@ -118,7 +118,7 @@ fn a_model_directory_gives_the_same_space() {
 #[tokio::test]
 async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
     let found = encoder().embed_text("a dog", deadline()).await.unwrap();
-    assert_eq!((found.embedding.len(), found.unknown.len()), (1280, 0));
+    assert_eq!((found.embedding.unwrap().len(), found.unknown.len()), (1280, 0));
     let long = "dog ".repeat(250);
     assert!(encoder().embed_text(&long, deadline()).await.is_ok());
     let error = encoder().embed_text(&(long + "."), deadline()).await.unwrap_err();

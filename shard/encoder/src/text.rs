@@ -56,7 +56,7 @@ impl TextEncoder {
         }
         match self {
             Self::Tower(tower) => {
-                Ok(TextEmbedding { embedding: tower.embed(text, deadline).await?, ..TextEmbedding::default() })
+                Ok(TextEmbedding { embedding: Some(tower.embed(text, deadline).await?), ..TextEmbedding::default() })
             }
             Self::Words(words) => words.embed(text),
             Self::Missing(error) => Err(error.clone()),

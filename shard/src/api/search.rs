@@ -67,9 +67,9 @@ impl ShardApi {
         let TextEmbedding { embedding, unknown, colours } =
             self.node.encoder.embed_text(&request.text, deadline).await?;
         let preferred = colours::filter(&colours);
-        let subject = match embedding.iter().any(|value| *value != 0.0) {
-            true => Subject::Embedding(vector::to_bytes(&embedding)),
-            false => Subject::OnlyColours(OnlyColours {}),
+        let subject = match embedding {
+            Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),
+            None => Subject::OnlyColours(OnlyColours {}),
         };
         Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, preferred })
     }

@@ -52,9 +52,10 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
     let bodies: Vec<_> = bodies.flat_map(|schema| values(document, schema)).collect();
     let mut all: Vec<_> =
         bodies.iter().map(|body| request(route, "", Some(key)).body(body.to_string().into())).collect();
-    // A parameter may need a property of the body.
+    // A parameter may need properties of the body: `group_size` needs `group_by`, and something to search for.
     let small = bodies.iter().filter(|body| body.as_object().unwrap().len() == 1).map(Value::to_string);
-    let small: Vec<_> = small.take(16).chain([String::new()]).collect();
+    let grouped = json!({ "like": TEXT, "group_by": TEXT }).to_string();
+    let small: Vec<_> = small.take(16).chain([String::new(), grouped]).collect();
     for parameter in operation["parameters"].as_array().unwrap() {
         for value in values(document, &parameter["schema"]) {
             let (name, value) = (parameter["name"].as_str().unwrap(), value.get(0).unwrap_or(&value));

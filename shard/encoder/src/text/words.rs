@@ -24,8 +24,8 @@ const BUILT_IN: &[u8] = include_bytes!("../../models/efficientnet-lite0/words.bi
 /// The embedding of a text.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TextEmbedding {
-    /// Unit vector in the space of the pictures' embeddings; zeros if the text names no known thing.
-    pub embedding: Vec<f32>,
+    /// Unit vector in the space of the pictures' embeddings. `None` if the text names no known thing.
+    pub embedding: Option<Vec<f32>>,
     /// Words that the model does not know, in lower case and in the text's order. They have no effect.
     pub unknown: Vec<String>,
     /// Colours that the text asks for; they are not part of the embedding. Each has several names, any of which
@@ -83,9 +83,7 @@ impl Words {
             embedding = projection.apply(&embedding);
         }
         let dimension = embedding.len();
-        if !names_things || vector::normalise(&mut embedding, dimension).is_err() {
-            embedding.fill(0.0);
-        }
+        let embedding = (names_things && vector::normalise(&mut embedding, dimension).is_ok()).then_some(embedding);
         Ok(TextEmbedding { embedding, unknown, colours })
     }
 

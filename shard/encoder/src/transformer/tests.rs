@@ -66,7 +66,7 @@ async fn every_architecture_agrees_with_transformers_in_both_precisions_and_one_
             let encoded = encoder.encode(picture.clone(), Flow::COMMON, deadline(), false).await.unwrap();
             check("the picture", encoded.embedding, &expected["picture"]);
             for (text, theirs) in expected["texts"].as_object().into_iter().flatten() {
-                check(text, encoder.embed_text(text, deadline()).await.unwrap().embedding, theirs);
+                check(text, encoder.embed_text(text, deadline()).await.unwrap().embedding.unwrap(), theirs);
             }
             let long = encoder.embed_text(&"a dog ".repeat(150), deadline()).await;
             assert_eq!(long.is_ok(), expected.get("texts").is_some(), "{name}: {long:?}");

@@ -57,7 +57,7 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
         assert!(encoder.info().text_tower.starts_with("omma-text-"), "{}", row["name"]);
         for expected in row["texts"].as_array().unwrap() {
             let text = expected["text"].as_str().unwrap();
-            let found = encoder.embed_text(text, deadline()).await.unwrap().embedding;
+            let found = encoder.embed_text(text, deadline()).await.unwrap().embedding.unwrap();
             let cosine = cosine(&found, &numbers(&expected["embedding"]));
             assert!(cosine > 0.999, "{}: {text}: {cosine}", row["name"]);
         }

@@ -10,7 +10,7 @@ static WORDS: LazyLock<Words> = LazyLock::new(|| Words::built_in(None).expect("w
 fn embed(text: &str) -> Vec<f32> {
     let found = WORDS.embed(text).unwrap();
     assert_eq!(found.unknown, Vec::<String>::new(), "{text}");
-    found.embedding
+    found.embedding.unwrap()
 }
 
 fn cosine(a: &str, b: &str) -> f32 {
@@ -42,8 +42,8 @@ fn the_table_is_the_one_that_the_readme_describes() {
 #[test]
 fn a_text_is_the_sum_of_its_words() {
     let words = read(small()).unwrap();
-    assert_eq!(words.embed("The cat").unwrap().embedding, [1.0, 0.0]);
-    let both = words.embed("big cats, cat").unwrap().embedding;
+    assert_eq!(words.embed("The cat").unwrap().embedding.unwrap(), [1.0, 0.0]);
+    let both = words.embed("big cats, cat").unwrap().embedding.unwrap();
     // 128 of (0.71, -0.71), and 255 of (1, 0).
     let (x, y) = (128.0 * 0.5_f32.sqrt() + 255.0, -128.0 * 0.5_f32.sqrt());
     assert!((both[1] / both[0] - y / x).abs() < 1e-5, "{both:?}");
@@ -98,12 +98,12 @@ fn unknown_words_are_returned() {
     let found = WORDS.embed("a dog, a Blorple and a cat").unwrap();
     assert_eq!(found.unknown, ["blorple"]);
     assert_eq!(WORDS.embed("a dog and a Blörple").unwrap().unknown, ["blörple"]);
-    assert_eq!(found.embedding, embed("dog cat"));
+    assert_eq!(found.embedding, Some(embed("dog cat")));
     // The model has no class that distinguishes a carrot from a pepper.
     assert_eq!(WORDS.embed("carrots and an astronaut").unwrap().unknown, ["carrots", "astronaut"]);
     let nothing = WORDS.embed("the blorple's frobnitz").unwrap();
     assert_eq!(nothing.unknown, ["blorple", "frobnitz"]);
-    assert!(nothing.embedding.iter().all(|x| *x == 0.0));
+    assert_eq!(nothing.embedding, None);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn colours_are_not_part_of_the_embedding() {
         assert_eq!(colours(thing), Vec::<&str>::new(), "{thing}");
     }
     let green = WORDS.embed("green").unwrap();
-    assert!(green.embedding.iter().all(|x| *x == 0.0) && green.colours == [["green"]]);
+    assert!(green.embedding.is_none() && green.colours == [["green"]]);
 }
 
 #[test]
@@ -136,9 +136,10 @@ proptest! {
     #[test]
     fn any_text_has_a_unit_vector_or_an_error(text in ".{0,300}|([a-z]{1,4}['’ ]{0,2}){0,80}") {
         if let Ok(found) = WORDS.embed(&text) {
-            let length: f32 = found.embedding.iter().map(|x| x * x).sum();
-            let expected = if length == 0.0 && !(found.colours.is_empty() && found.unknown.is_empty()) { 0.0 } else { 1.0 };
-            prop_assert!((length - expected).abs() < 1e-4);
+            match found.embedding {
+                Some(embedding) => prop_assert!((embedding.iter().map(|x| x * x).sum::<f32>() - 1.0).abs() < 1e-4),
+                None => prop_assert!(!(found.colours.is_empty() && found.unknown.is_empty())),
+            }
         }
     }
 }
