@@ -110,7 +110,7 @@ def percentiles(cosines):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--data", type=pathlib.Path, required=True, help="folder with photos/, iconic/ ...")
-    parser.add_argument("--embed", required=True, help="the built example shard/examples/embed.rs")
+    parser.add_argument("--embed", required=True, help="the built example shard/encoder/examples/embed.rs")
     parser.add_argument("--every", type=int, default=1, help="only every n-th picture")
     arguments = parser.parse_args()
     paths = pictures(arguments.data)[:: arguments.every]

@@ -107,5 +107,4 @@ fn candidates(operations: &[Operation], set: &Set) -> Vec<usize> {
 }
 
 #[cfg(test)]
-#[path = "check_tests.rs"]
 mod tests;

@@ -105,7 +105,7 @@ async fn check_address(dialer: &Dialer, metadata: &Metadata, node: &proto::Node)
     Err(ApiError::new(reason, text))
 }
 
-/// Refuses a node of another cluster, or with another encoder.
+/// Refuses a node of another cluster, of too old a version, or with another encoder.
 fn check_join(metadata: &Metadata, request: &JoinRequest) -> ApiResult<()> {
     let (ours, theirs) = (&metadata.cluster_id, &request.cluster_id);
     if ours.is_empty() {
@@ -113,6 +113,10 @@ fn check_join(metadata: &Metadata, request: &JoinRequest) -> ApiResult<()> {
     }
     if !theirs.is_empty() && theirs != ours {
         let text = format!("this is cluster {ours}, not {theirs}: check the peer list");
+        return Err(ApiError::new(Reason::WrongCluster, text));
+    }
+    if request.feature_level < metadata.feature_level {
+        let text = "the node's version is too old for this cluster: run the same version as the other nodes";
         return Err(ApiError::new(Reason::WrongCluster, text));
     }
     if request.encoder_space != metadata.encoder_space {
@@ -141,16 +145,18 @@ mod tests {
     }
 
     #[test]
-    fn a_node_joins_only_with_the_same_cluster_and_encoder() {
+    fn a_node_joins_only_with_the_same_cluster_and_encoder_and_a_known_feature_level() {
         let space = Some(VectorSpace { id: "s".into(), dimension: 4 });
         let cluster = Metadata { cluster_id: "c".into(), encoder_space: space.clone(), ..Metadata::default() };
         let reason = |m: &Metadata, id: &str, space: &Option<VectorSpace>| {
-            let request = JoinRequest { cluster_id: id.into(), encoder_space: space.clone(), node: None };
+            let request =
+                JoinRequest { cluster_id: id.into(), encoder_space: space.clone(), node: None, feature_level: 0 };
             check_join(m, &request).err().map(|e| e.reason)
         };
         assert_eq!(reason(&cluster, "", &space), None);
         assert_eq!(reason(&cluster, "c", &space), None);
         assert_eq!(reason(&cluster, "d", &space), Some(Reason::WrongCluster));
+        assert_eq!(reason(&Metadata { feature_level: 5, ..cluster.clone() }, "", &space), Some(Reason::WrongCluster));
         assert_eq!(reason(&cluster, "c", &None), Some(Reason::VectorSpaceMismatch));
         assert_eq!(reason(&Metadata::default(), "", &space), Some(Reason::ClusterForming));
     }

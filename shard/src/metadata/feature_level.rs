@@ -9,8 +9,11 @@ use omma_proto::internal::v1::Metadata;
 
 use crate::group::state_machine::StateError;
 
+/// The lowest level that this version knows. Versions that know only lower ones read the log differently, and must never be
+/// in one cluster with this one.
+pub(crate) const OLDEST: u32 = 5;
 /// The highest level that this version knows. No command depends on the level yet.
-pub(crate) const NEWEST: u32 = 1;
+pub(crate) const NEWEST: u32 = 5;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {
@@ -19,10 +22,9 @@ pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {
     raised
 }
 
-/// Fails if this version does not know the level of `metadata`.
+/// Fails if this version does not know the level of `metadata`. A cluster that is not formed yet has level 0.
 pub(super) fn check(metadata: &Metadata) -> Result<(), StateError> {
-    match metadata.feature_level {
-        0..=NEWEST => Ok(()),
-        level => Err(StateError::UnknownFeatureLevel(level)),
-    }
+    let level = metadata.feature_level;
+    let known = level == 0 || (OLDEST..=NEWEST).contains(&level);
+    if known { Ok(()) } else { Err(StateError::UnknownFeatureLevel(level)) }
 }

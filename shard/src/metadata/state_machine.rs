@@ -141,6 +141,10 @@ mod tests {
         };
         let is_newer = |error: StateError| matches!(error, StateError::UnknownFeatureLevel(level) if level > feature_level::NEWEST);
         apply(1, Command::FormCluster(form)).unwrap();
+        assert!(
+            feature_level::check(&Metadata { feature_level: feature_level::OLDEST - 1, ..Metadata::default() })
+                .is_err()
+        );
         apply(2, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level: feature_level::NEWEST })).unwrap();
         let before = machine.current();
         let newer = RaiseFeatureLevel { feature_level: feature_level::NEWEST + 1 };

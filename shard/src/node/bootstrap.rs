@@ -17,7 +17,7 @@ use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverRespon
 
 use super::{Node, peers, placement};
 use crate::group::Role;
-use crate::metadata::planner;
+use crate::metadata::{feature_level, planner};
 
 /// How often a node checks that the cluster knows its address.
 const REGISTRATION_INTERVAL: Duration = Duration::from_secs(30);
@@ -52,6 +52,9 @@ async fn attempt(node: &Node) -> Result<(), String> {
             }
             Err(status) => unreachable.push(format!("{address}: {}", status.message())),
         }
+    }
+    if let Some(old) = found.values().find(|peer| peer.feature_level < feature_level::OLDEST) {
+        return Err(format!("{} runs too old a version: give all nodes this one, and empty folders", old.address));
     }
     if node.metadata_replica.is_initialised().await.map_err(|e| e.to_string())? {
         return match node.metadata_replica.status().role {
@@ -128,6 +131,7 @@ async fn join_any(node: &Node) -> Result<(), String> {
         node: Some(node.description()),
         cluster_id: known.cluster_id.clone(),
         encoder_space: Some(node.encoder_space()),
+        feature_level: feature_level::NEWEST,
     };
     let known = known.nodes.iter().map(|n| n.address.clone());
     let mut last_error = "no peers".to_owned();

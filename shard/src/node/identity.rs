@@ -62,8 +62,8 @@ fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
         Ok(Stored { format, .. }) => {
             return Err(NodeError::DataFolder(format!(
                 "the data in {folder} have format {format}, and this version has format {FORMAT}: back them up with the \
-                 version that wrote them (omma backup), then start this one with an empty folder and restore them (omma \
-                 restore)"
+                 version that wrote them (omma backup --all), then start this one with an empty folder and restore them \
+                 (omma restore)"
             )));
         }
         Err(error) => error.to_string(),
