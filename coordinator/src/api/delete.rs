@@ -39,6 +39,7 @@ pub(super) async fn delete_images(
         }))
     };
     let (mut deleted_count, mut session, mut maybe_applied) = (0, Session::default(), false);
+    let mut collection_uid = collection.entry.uid;
     follow_moves(context, 0, pending, send, |Round { answers, epoch, again }| {
         session.require(METADATA_GROUP, epoch);
         // The refusal of one group says nothing about what others have deleted or may still delete.
@@ -49,6 +50,10 @@ pub(super) async fn delete_images(
             match answer {
                 Ok(answer) => {
                     deleted_count += answer.deleted_count;
+                    // A retry after a switch of the alias: the caller must go on where its first attempt deleted.
+                    if answer.collection_uid != collection.entry.uid {
+                        collection_uid = answer.collection_uid;
+                    }
                     session.require(group, answer.applied_index);
                 }
                 Err(error) if again && slots_moved(&error) => pending.extend(ids),
@@ -59,6 +64,5 @@ pub(super) async fn delete_images(
         if again { Continue(pending) } else { Break(Ok(())) }
     })
     .await?;
-    let (session_token, collection_uid) = (Some(session.to_token()), collection.entry.uid);
-    Ok(pb::DeleteImagesResponse { deleted_count, session_token, collection_uid })
+    Ok(pb::DeleteImagesResponse { deleted_count, session_token: Some(session.to_token()), collection_uid })
 }

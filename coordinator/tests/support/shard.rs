@@ -47,7 +47,8 @@ impl ShardService for FakeNode {
         let deleted_count = gone.count() as u32;
         let applied = state.applied.entry(header.group_id).or_default();
         *applied += 1;
-        Ok(Response::new(node::DeleteImagesResponse { deleted_count, applied_index: *applied }))
+        let collection_uid = header.collection_uid;
+        Ok(Response::new(node::DeleteImagesResponse { deleted_count, applied_index: *applied, collection_uid }))
     }
 
     async fn get_images(

@@ -492,7 +492,7 @@ impl ::prost::Name for MarkCollectionDeleting {
 pub struct RemoveCollection {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
-    /// Highest id of the groups that have dropped it, which are all groups up to this id. 0 from versions without the check.
+    /// Highest id of the groups that have dropped it, which are all groups up to this id.
     #[prost(uint32, tag = "2")]
     pub last_group_id: u32,
 }
@@ -1633,6 +1633,9 @@ pub struct ImageOutcome {
     /// For a delete: whether each id existed.
     #[prost(bool, repeated, tag = "4")]
     pub existed: ::prost::alloc::vec::Vec<bool>,
+    /// For a client's delete: the collection of its first attempt. An alias may lead a retry to another one.
+    #[prost(uint64, tag = "5")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for ImageOutcome {
     const NAME: &'static str = "ImageOutcome";
@@ -1922,6 +1925,9 @@ pub struct JoinRequest {
     /// Vector space of the node's encoder. Refused if it is not that of the cluster.
     #[prost(message, optional, tag = "3")]
     pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
+    /// The highest feature level that the node knows. Refused if it is below that of the cluster.
+    #[prost(uint32, tag = "4")]
+    pub feature_level: u32,
 }
 impl ::prost::Name for JoinRequest {
     const NAME: &'static str = "JoinRequest";
@@ -3587,7 +3593,7 @@ pub struct ObserveNodeResponse {
     /// Shard groups with any data on the node's disk, even if their replicas do not run.
     #[prost(uint32, repeated, tag = "3")]
     pub group_ids_on_disk: ::prost::alloc::vec::Vec<u32>,
-    /// Unspecified from versions without this field: counts as ample.
+    /// Unspecified counts as ample.
     #[prost(enumeration = "DiskSpaceLevel", tag = "4")]
     pub disk_space_level: i32,
     /// The highest feature level that the node knows.
@@ -4617,7 +4623,7 @@ pub struct GroupRequestHeader {
     /// Slots index of the group in that map. A replica that has applied less does not know its slots yet.
     #[prost(uint64, tag = "7")]
     pub slots_index: u64,
-    /// Cluster of the sender. Others refuse: their groups have the same ids. Empty from older versions.
+    /// Cluster of the sender. Others refuse: their groups have the same ids. Empty: any.
     #[prost(string, tag = "8")]
     pub cluster_id: ::prost::alloc::string::String,
     /// Do not create thumbnails of new pictures.
@@ -4713,6 +4719,9 @@ pub struct DeleteImagesResponse {
     pub deleted_count: u32,
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
+    /// See ImageOutcome.collection_uid.
+    #[prost(uint64, tag = "3")]
+    pub collection_uid: u64,
 }
 impl ::prost::Name for DeleteImagesResponse {
     const NAME: &'static str = "DeleteImagesResponse";

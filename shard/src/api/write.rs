@@ -76,7 +76,8 @@ impl ShardApi {
             Command::Delete(DeleteRecords { ids: request.ids, keys: vec![], expected_etags: request.if_match });
         let (outcome, applied_index) =
             shard.propose_command(self.command(&header, request.request_id, command), deadline).await?;
-        Ok(DeleteImagesResponse { deleted_count: outcome.deleted_count, applied_index })
+        let ImageOutcome { deleted_count, collection_uid, .. } = outcome;
+        Ok(DeleteImagesResponse { deleted_count, applied_index, collection_uid })
     }
 
     pub(super) async fn drop_collection(

@@ -171,7 +171,10 @@ impl<'a> PendingChanges<'a> {
             Some(remaining) => self.execute(uid, index, remaining)?,
             None => ImageOutcome::default(),
         };
-        let outcome = retry::merge_outcomes(outcome, &known, is_delete);
+        let mut outcome = retry::merge_outcomes(outcome, &known, is_delete);
+        if is_delete && request_scope != 0 {
+            outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
+        }
         let encoded = Bytes::from(outcome.encode_to_vec());
         // If slots have moved, the command had no effect here: the images may be in another group now, or come here
         // later. So the outcome is not stored. Nor is it if the coordinator will try the collection that has the name now.
