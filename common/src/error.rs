@@ -72,7 +72,29 @@ reasons! {
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
     /// The stored image is not the one that the put's `if_match` or `if_absent` expects.
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
-    /// The vector space of the collection is not that of the encoder.
+    /// The collection has no vector of this name.
+    VectorNotFound = "VECTOR_NOT_FOUND", NotFound, None;
+    /// The collection has another vector of this name, or of this model.
+    VectorExists = "VECTOR_EXISTS", AlreadyExists, None;
+    /// The vector is the default, and no other one can take its place.
+    VectorInUse = "VECTOR_IN_USE", FailedPrecondition, None;
+    /// The collection has got another vector since the write was prepared.
+    VectorsChanged = "VECTORS_CHANGED", Unavailable, Some(20);
+    /// The cluster has no model of this name.
+    ModelNotFound = "MODEL_NOT_FOUND", NotFound, None;
+    /// The cluster has another model of this name.
+    ModelExists = "MODEL_EXISTS", AlreadyExists, None;
+    /// A collection uses the model, or it is the cluster's default.
+    ModelInUse = "MODEL_IN_USE", FailedPrecondition, None;
+    /// No shard node has loaded the model yet.
+    ModelNotReady = "MODEL_NOT_READY", Unavailable, Some(500);
+    /// A shard node cannot run the model, or has too little memory for it.
+    UnusableModel = "UNUSABLE_MODEL", FailedPrecondition, None;
+    /// The job does not exist, or ended long ago.
+    JobNotFound = "JOB_NOT_FOUND", NotFound, None;
+    /// The job is done or cancelled.
+    JobEnded = "JOB_ENDED", FailedPrecondition, None;
+    /// The vector has no model that could encode a picture or words, or a node was started with the wrong model.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;
     /// A query asks for relevance, but it is not known what the scores of the collection's model mean.
     NotCalibrated = "NOT_CALIBRATED", FailedPrecondition, None;

@@ -8,6 +8,10 @@ pub const MAX_COLLECTION_NAME_BYTES: usize = 64;
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
 /// Largest dimension of a vector space.
 pub const MAX_DIMENSION: u32 = 8192;
+/// Most named vectors of a collection.
+pub const MAX_VECTORS: usize = 8;
+/// Most models of a cluster.
+pub const MAX_MODELS: usize = 32;
 /// Most attributes of one image.
 pub const MAX_ATTRIBUTES: usize = 64;
 /// Longest name of an attribute, in bytes.

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use crate::cache;
+use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
 /// Advice for those whose words the built-in model does not know, without a full stop.
 pub const SENTENCES_ADVICE: &str =
@@ -75,6 +76,17 @@ pub fn repository(name: &str) -> Option<&str> {
 /// repository, or if there is no cache folder.
 pub fn folder(name: &str) -> Option<PathBuf> {
     Some(cache::folder()?.join("models").join(repository(name)?))
+}
+
+/// The name by which a cluster knows a model, from that of its folder or repository. It is a valid name of a collection.
+pub fn name_in_cluster(name: &str) -> String {
+    let last = |name| str::rsplit(name, '/').find(|part| !part.is_empty()).unwrap_or_default();
+    if let Some(model) = RECOMMENDED.iter().find(|model| last(model.repository) == last(name)) {
+        return model.name.to_owned();
+    }
+    let allowed = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c.to_ascii_lowercase() } else { '-' };
+    let name = last(name).chars().skip_while(|c| !c.is_ascii_alphanumeric()).map(allowed);
+    Some(name.take(MAX_COLLECTION_NAME_BYTES).collect::<String>()).filter(|name| !name.is_empty()).unwrap_or("model".into())
 }
 
 /// Whether `name` can be one part of a path or URL as it is.

@@ -66,8 +66,8 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     match (message, name) {
         _ if READ_BY_REST.contains(&kind) => return vec![serde("skip")],
         ("BatchSearchResult", "response") => return vec![serde("flatten")],
-        ("BeginBackupResponse", _) => {}
-        _ if !is_list && ["Alias", "Collection", "Image"].contains(&kind) => {
+        ("BeginBackupResponse" | "DeleteMatchingImagesResponse", _) => {}
+        _ if !is_list && ["Alias", "Collection", "Image", "Job"].contains(&kind) => {
             return vec![serde("flatten"), "#[schemars(required)]".into()];
         }
         _ => {}
@@ -80,7 +80,8 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let form = match (field.r#type(), kind) {
         (Type::Enum, _) => Some(form(&format!("Named::<{kind}>"))),
         (Type::Bytes, _) => Some(form(if name.ends_with("digest") { "Hex" } else { "Base64" })),
-        (Type::Uint64, _) if name.ends_with("_id") => Some(form("Decimal")),
+        // Jobs are counted from 1.
+        (Type::Uint64, _) if name.ends_with("_id") && name != "job_id" => Some(form("Decimal")),
         (_, "Timestamp") => Some(form("Time")),
         (_, "Duration") => Some(form("Seconds")),
         (_, "Status") => Some(form("Failure")),
@@ -93,7 +94,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
-        "effect" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
+        "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,
     };
     let renamed = renamed.map(|name| serde(&format!("rename = \"{name}\"")));

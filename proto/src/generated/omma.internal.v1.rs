@@ -19,7 +19,7 @@ pub struct Metadata {
     pub collections: ::prost::alloc::vec::Vec<CollectionEntry>,
     #[prost(uint64, tag = "7")]
     pub next_collection_uid: u64,
-    /// Vector space of the cluster's encoders, fixed when the cluster is formed.
+    /// Vector space of the default model, which all nodes are started with. Fixed when the cluster is formed.
     #[prost(message, optional, tag = "8")]
     pub encoder_space: ::core::option::Option<super::super::v1::VectorSpace>,
     /// Replicas and slots do not move while this is set.
@@ -52,6 +52,14 @@ pub struct Metadata {
     /// The latest requests of clients that had an effect, the oldest first. Coordinators do not get them.
     #[prost(message, repeated, tag = "18")]
     pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
+    /// Ordered by name, the default model among them.
+    #[prost(message, repeated, tag = "19")]
+    pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
+    /// Ordered by id.
+    #[prost(message, repeated, tag = "20")]
+    pub jobs: ::prost::alloc::vec::Vec<JobEntry>,
+    #[prost(uint64, tag = "21")]
+    pub last_job_id: u64,
 }
 impl ::prost::Name for Metadata {
     const NAME: &'static str = "Metadata";
@@ -61,6 +69,93 @@ impl ::prost::Name for Metadata {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.Metadata".into()
+    }
+}
+/// A job, and how far it is in each range of slots.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobEntry {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
+    /// The names that people know, which outlast the collection and the vector.
+    #[prost(string, tag = "3")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub vector: ::prost::alloc::string::String,
+    #[prost(enumeration = "super::super::v1::JobState", tag = "7")]
+    pub state: i32,
+    /// Each slot is in one of them.
+    #[prost(message, repeated, tag = "8")]
+    pub parts: ::prost::alloc::vec::Vec<JobPart>,
+    #[prost(uint64, tag = "9")]
+    pub done_count: u64,
+    #[prost(message, optional, tag = "10")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(message, optional, tag = "11")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(oneof = "job_entry::Work", tags = "5, 6")]
+    pub work: ::core::option::Option<job_entry::Work>,
+}
+/// Nested message and enum types in `JobEntry`.
+pub mod job_entry {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Work {
+        /// Without its condition once the job has ended: filters may be large.
+        #[prost(message, tag = "5")]
+        DeleteMatching(super::super::super::v1::Filter),
+        /// Id of the vector.
+        #[prost(uint32, tag = "6")]
+        FillVector(u32),
+    }
+}
+impl ::prost::Name for JobEntry {
+    const NAME: &'static str = "JobEntry";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.JobEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.JobEntry".into()
+    }
+}
+/// The latest report of a job for some slots.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobPart {
+    #[prost(message, repeated, tag = "1")]
+    pub slots: ::prost::alloc::vec::Vec<SlotRange>,
+    /// The group that reported; 0: none has yet. The cursor and the index mean nothing in another group.
+    #[prost(uint32, tag = "2")]
+    pub group_id: u32,
+    /// The job has dealt with the records up to this key.
+    #[prost(uint64, tag = "3")]
+    pub cursor: u64,
+    /// Log index that covers what the job has done.
+    #[prost(uint64, tag = "4")]
+    pub applied_index: u64,
+    /// The job has reached the end of the records.
+    #[prost(bool, tag = "5")]
+    pub finished: bool,
+    #[prost(uint64, tag = "6")]
+    pub remaining_count: u64,
+    #[prost(uint64, tag = "7")]
+    pub skipped_count: u64,
+    #[prost(double, tag = "8")]
+    pub images_per_second: f64,
+    #[prost(string, tag = "9")]
+    pub problem: ::prost::alloc::string::String,
+    /// Tells reports apart, so that a repeated one is not counted twice.
+    #[prost(message, optional, tag = "10")]
+    pub report_time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for JobPart {
+    const NAME: &'static str = "JobPart";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.JobPart".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.JobPart".into()
     }
 }
 /// Identifies the request of a client, so that a retry is recognised.
@@ -92,6 +187,8 @@ pub struct RememberedRequest {
     pub command: ::core::option::Option<MetadataCommand>,
     #[prost(message, optional, tag = "2")]
     pub collection: ::core::option::Option<super::super::v1::Collection>,
+    #[prost(uint64, tag = "3")]
+    pub job_id: u64,
 }
 impl ::prost::Name for RememberedRequest {
     const NAME: &'static str = "RememberedRequest";
@@ -225,7 +322,7 @@ impl ::prost::Name for SlotRange {
         "/omma.internal.v1.SlotRange".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CollectionEntry {
     #[prost(message, optional, tag = "1")]
     pub collection: ::core::option::Option<super::super::v1::Collection>,
@@ -235,6 +332,9 @@ pub struct CollectionEntry {
     /// Request id of the call that created it.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// Highest id that a named vector of the collection has had.
+    #[prost(uint32, tag = "4")]
+    pub last_vector_id: u32,
 }
 impl ::prost::Name for CollectionEntry {
     const NAME: &'static str = "CollectionEntry";
@@ -254,7 +354,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<RequestIdentity>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -306,6 +406,21 @@ pub mod metadata_command {
         UpdateCollection(super::UpdateCollection),
         #[prost(message, tag = "22")]
         RememberRequest(super::RememberRequest),
+        /// Adds a model that the nodes have loaded. No effect if the cluster has it.
+        #[prost(message, tag = "23")]
+        PutModel(super::super::super::v1::Model),
+        #[prost(message, tag = "24")]
+        DeleteModel(super::DeleteModel),
+        #[prost(message, tag = "25")]
+        AddVector(super::AddVector),
+        #[prost(message, tag = "26")]
+        DropVector(super::DropVector),
+        #[prost(message, tag = "27")]
+        StartDeletion(super::StartDeletion),
+        #[prost(message, tag = "28")]
+        SetJobState(super::SetJobState),
+        #[prost(message, tag = "29")]
+        ReportJob(super::ReportJob),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -332,6 +447,9 @@ pub struct FormCluster {
     /// Highest level that all of these nodes know.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
+    /// Name of the model with encoder_space.
+    #[prost(string, tag = "6")]
+    pub default_model: ::prost::alloc::string::String,
 }
 impl ::prost::Name for FormCluster {
     const NAME: &'static str = "FormCluster";
@@ -359,12 +477,13 @@ impl ::prost::Name for PutNode {
         "/omma.internal.v1.PutNode".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateCollection {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub vector_space: ::core::option::Option<super::super::v1::VectorSpace>,
+    /// With names and vector spaces. The first is the default.
+    #[prost(message, repeated, tag = "2")]
+    pub vectors: ::prost::alloc::vec::Vec<super::super::v1::NewVector>,
     #[prost(message, optional, tag = "3")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(string, tag = "4")]
@@ -397,6 +516,8 @@ pub struct UpdateCollection {
     pub expiry_attribute: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
     pub picture_url: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub default_vector: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -406,6 +527,125 @@ impl ::prost::Name for UpdateCollection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.UpdateCollection".into()
+    }
+}
+/// Refused if a vector uses the model, or if it is the default model.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteModel {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeleteModel {
+    const NAME: &'static str = "DeleteModel";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DeleteModel".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DeleteModel".into()
+    }
+}
+/// See omma.v1.CollectionService.AddVector.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddVector {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// With its name and its vector space.
+    #[prost(message, optional, tag = "2")]
+    pub vector: ::core::option::Option<super::super::v1::NewVector>,
+    #[prost(message, optional, tag = "3")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for AddVector {
+    const NAME: &'static str = "AddVector";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.AddVector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.AddVector".into()
+    }
+}
+/// See omma.v1.CollectionService.DropVector.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DropVector {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub vector: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for DropVector {
+    const NAME: &'static str = "DropVector";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DropVector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DropVector".into()
+    }
+}
+/// Starts a job that deletes by filter.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StartDeletion {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<super::super::v1::Filter>,
+    #[prost(message, optional, tag = "3")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for StartDeletion {
+    const NAME: &'static str = "StartDeletion";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.StartDeletion".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.StartDeletion".into()
+    }
+}
+/// Pauses, resumes or cancels a job.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetJobState {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    #[prost(enumeration = "super::super::v1::JobState", tag = "2")]
+    pub state: i32,
+    #[prost(message, optional, tag = "3")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for SetJobState {
+    const NAME: &'static str = "SetJobState";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SetJobState".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SetJobState".into()
+    }
+}
+/// The leader of a shard group reports a step. It is refused (JOB_ENDED) if no further step may follow, but still counts.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportJob {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    /// Absent: only asks whether a step may follow.
+    #[prost(message, optional, tag = "2")]
+    pub part: ::core::option::Option<JobPart>,
+    /// Images that the step has dealt with.
+    #[prost(uint64, tag = "3")]
+    pub done_count: u64,
+}
+impl ::prost::Name for ReportJob {
+    const NAME: &'static str = "ReportJob";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ReportJob".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ReportJob".into()
     }
 }
 /// Gives a collection an alias, or takes it from another one. Refused (STALE_EPOCH) if the alias names another collection
@@ -448,18 +688,12 @@ impl ::prost::Name for DeleteAlias {
         "/omma.internal.v1.DeleteAlias".into()
     }
 }
-/// Has no effect but that its request is remembered, with the collection that it began with. It is for requests that have many
-/// commands in the shard groups: a stream of images through an alias, and a deletion by filter. The deletion sends it again
-/// with its counts.
+/// Has no effect but that its request is remembered, with the collection that it began with. It is for a stream of images
+/// through an alias, which has many commands in the shard groups.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RememberRequest {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
-    /// Absent until the deletion has finished.
-    #[prost(uint64, optional, tag = "2")]
-    pub deleted_count: ::core::option::Option<u64>,
-    #[prost(uint64, tag = "3")]
-    pub remaining_count: u64,
 }
 impl ::prost::Name for RememberRequest {
     const NAME: &'static str = "RememberRequest";
@@ -475,6 +709,8 @@ impl ::prost::Name for RememberRequest {
 pub struct MarkCollectionDeleting {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
 }
 impl ::prost::Name for MarkCollectionDeleting {
     const NAME: &'static str = "MarkCollectionDeleting";
@@ -754,12 +990,15 @@ pub struct MetadataOutcome {
     /// Set if the request is a retry, which had no effect: the command of the first call.
     #[prost(message, optional, tag = "4")]
     pub first_command: ::core::option::Option<MetadataCommand>,
+    /// The job that the command has started or found.
+    #[prost(uint64, tag = "5")]
+    pub job_id: u64,
     #[prost(oneof = "metadata_outcome::Outcome", tags = "1, 2")]
     pub outcome: ::core::option::Option<metadata_outcome::Outcome>,
 }
 /// Nested message and enum types in `MetadataOutcome`.
 pub mod metadata_outcome {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Outcome {
         /// The command succeeded. Has the affected collection, if there is one.
         #[prost(message, tag = "1")]
@@ -804,6 +1043,17 @@ pub enum MetadataRefusal {
     TooManyAliases = 17,
     /// Another request had the same request id.
     RequestIdReused = 18,
+    ModelNotFound = 19,
+    ModelExists = 20,
+    ModelInUse = 21,
+    TooManyModels = 22,
+    VectorNotFound = 23,
+    VectorExists = 24,
+    VectorInUse = 25,
+    TooManyVectors = 26,
+    JobNotFound = 27,
+    JobEnded = 28,
+    TooManyJobs = 29,
 }
 impl MetadataRefusal {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -830,6 +1080,17 @@ impl MetadataRefusal {
             Self::AliasNotFound => "METADATA_REFUSAL_ALIAS_NOT_FOUND",
             Self::TooManyAliases => "METADATA_REFUSAL_TOO_MANY_ALIASES",
             Self::RequestIdReused => "METADATA_REFUSAL_REQUEST_ID_REUSED",
+            Self::ModelNotFound => "METADATA_REFUSAL_MODEL_NOT_FOUND",
+            Self::ModelExists => "METADATA_REFUSAL_MODEL_EXISTS",
+            Self::ModelInUse => "METADATA_REFUSAL_MODEL_IN_USE",
+            Self::TooManyModels => "METADATA_REFUSAL_TOO_MANY_MODELS",
+            Self::VectorNotFound => "METADATA_REFUSAL_VECTOR_NOT_FOUND",
+            Self::VectorExists => "METADATA_REFUSAL_VECTOR_EXISTS",
+            Self::VectorInUse => "METADATA_REFUSAL_VECTOR_IN_USE",
+            Self::TooManyVectors => "METADATA_REFUSAL_TOO_MANY_VECTORS",
+            Self::JobNotFound => "METADATA_REFUSAL_JOB_NOT_FOUND",
+            Self::JobEnded => "METADATA_REFUSAL_JOB_ENDED",
+            Self::TooManyJobs => "METADATA_REFUSAL_TOO_MANY_JOBS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -853,11 +1114,22 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
             "METADATA_REFUSAL_TOO_MANY_ALIASES" => Some(Self::TooManyAliases),
             "METADATA_REFUSAL_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
+            "METADATA_REFUSAL_MODEL_NOT_FOUND" => Some(Self::ModelNotFound),
+            "METADATA_REFUSAL_MODEL_EXISTS" => Some(Self::ModelExists),
+            "METADATA_REFUSAL_MODEL_IN_USE" => Some(Self::ModelInUse),
+            "METADATA_REFUSAL_TOO_MANY_MODELS" => Some(Self::TooManyModels),
+            "METADATA_REFUSAL_VECTOR_NOT_FOUND" => Some(Self::VectorNotFound),
+            "METADATA_REFUSAL_VECTOR_EXISTS" => Some(Self::VectorExists),
+            "METADATA_REFUSAL_VECTOR_IN_USE" => Some(Self::VectorInUse),
+            "METADATA_REFUSAL_TOO_MANY_VECTORS" => Some(Self::TooManyVectors),
+            "METADATA_REFUSAL_JOB_NOT_FOUND" => Some(Self::JobNotFound),
+            "METADATA_REFUSAL_JOB_ENDED" => Some(Self::JobEnded),
+            "METADATA_REFUSAL_TOO_MANY_JOBS" => Some(Self::TooManyJobs),
             _ => None,
         }
     }
 }
-/// An image without its embedding. Stored under its key.
+/// An image without its embeddings. Stored under its key.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredRecord {
     #[prost(string, tag = "1")]
@@ -891,18 +1163,19 @@ impl ::prost::Name for StoredRecord {
     }
 }
 /// A collection in one replica.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredCollection {
     #[prost(uint64, tag = "1")]
     pub uid: u64,
-    #[prost(uint32, tag = "2")]
-    pub dimension: u32,
+    /// By their ids.
+    #[prost(btree_map = "uint32, message", tag = "2")]
+    pub vectors: ::prost::alloc::collections::BTreeMap<u32, StoredVector>,
     /// Set once the collection is dropped: its records are being removed, and new ones are refused.
     #[prost(bool, tag = "3")]
     pub dropped: bool,
     #[prost(uint64, tag = "4")]
     pub image_count: u64,
-    /// Sum of the record digests, modulo 2^128: 16 bytes, little endian.
+    /// Sum of the digests of its records and embeddings, modulo 2^128: 16 bytes, little endian.
     #[prost(bytes = "bytes", tag = "5")]
     pub digest: ::prost::bytes::Bytes,
     /// Precision of the collection's graphs.
@@ -911,6 +1184,9 @@ pub struct StoredCollection {
     /// Of all thumbnails.
     #[prost(uint64, tag = "7")]
     pub thumbnail_bytes: u64,
+    /// See VectorSet.last_id.
+    #[prost(uint32, tag = "8")]
+    pub last_vector_id: u32,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -920,6 +1196,31 @@ impl ::prost::Name for StoredCollection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.StoredCollection".into()
+    }
+}
+/// A named vector in one replica.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredVector {
+    #[prost(uint32, tag = "1")]
+    pub dimension: u32,
+    /// Callers supply its embeddings, also beside pictures.
+    #[prost(bool, tag = "2")]
+    pub is_supplied: bool,
+    /// Images that have it.
+    #[prost(uint64, tag = "3")]
+    pub image_count: u64,
+    /// Part of its embeddings in the digest of the collection.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub digest: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for StoredVector {
+    const NAME: &'static str = "StoredVector";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.StoredVector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.StoredVector".into()
     }
 }
 /// The outcome of a request with a request id.
@@ -1056,19 +1357,16 @@ impl ::prost::Name for SlotCursor {
         "/omma.internal.v1.SlotCursor".into()
     }
 }
-/// Describes what a checkpoint of an HNSW graph covers. Written last.
+/// Describes what a checkpoint of a collection covers. Written last.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckpointManifest {
-    /// The graph has all live records with keys up to this one.
-    #[prost(uint64, tag = "1")]
-    pub watermark: u64,
-    #[prost(uint64, tag = "2")]
-    pub graph_count: u64,
-    /// Two parts: the graph, and the attribute index for the same watermark (a StoredAttributes).
+    /// One for each named vector.
+    #[prost(message, repeated, tag = "1")]
+    pub graphs: ::prost::alloc::vec::Vec<CheckpointGraph>,
+    /// The parts: the attribute index (a StoredAttributes), then the graphs.
     #[prost(message, optional, tag = "4")]
     pub files: ::core::option::Option<CheckpointFiles>,
-    /// The collection's dimension and quantization, so that the graph can be read before the store is open. Unset by older
-    /// versions.
+    /// For the dimensions and the quantization, so that the graphs can be read before the store is open.
     #[prost(message, optional, tag = "5")]
     pub collection: ::core::option::Option<StoredCollection>,
 }
@@ -1080,6 +1378,27 @@ impl ::prost::Name for CheckpointManifest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.CheckpointManifest".into()
+    }
+}
+/// An HNSW graph in a checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckpointGraph {
+    #[prost(uint32, tag = "1")]
+    pub vector_id: u32,
+    /// The graph has all live embeddings with keys up to this one.
+    #[prost(uint64, tag = "2")]
+    pub watermark: u64,
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+}
+impl ::prost::Name for CheckpointGraph {
+    const NAME: &'static str = "CheckpointGraph";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.CheckpointGraph".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.CheckpointGraph".into()
     }
 }
 /// Files of a store that never changes after it was written.
@@ -1301,8 +1620,9 @@ pub struct SnapshotRecord {
     pub key: u64,
     #[prost(message, optional, tag = "3")]
     pub record: ::core::option::Option<StoredRecord>,
-    #[prost(bytes = "bytes", tag = "4")]
-    pub embedding: ::prost::bytes::Bytes,
+    /// By the ids of their vectors.
+    #[prost(btree_map = "uint32, message", tag = "4")]
+    pub embeddings: ::prost::alloc::collections::BTreeMap<u32, KeyedEmbedding>,
     #[prost(bytes = "bytes", tag = "5")]
     pub thumbnail: ::prost::bytes::Bytes,
 }
@@ -1314,6 +1634,25 @@ impl ::prost::Name for SnapshotRecord {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SnapshotRecord".into()
+    }
+}
+/// An embedding and its key: that of its record, or a greater one if it was added later.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyedEmbedding {
+    #[prost(uint64, tag = "1")]
+    pub key: u64,
+    /// Packed little-endian f32, of unit length.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub values: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for KeyedEmbedding {
+    const NAME: &'static str = "KeyedEmbedding";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.KeyedEmbedding".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.KeyedEmbedding".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1391,7 +1730,7 @@ pub struct ImageCommand {
     /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
-    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
     pub command: ::core::option::Option<image_command::Command>,
 }
 /// Nested message and enum types in `ImageCommand`.
@@ -1412,6 +1751,8 @@ pub mod image_command {
         Purge(super::PurgeRecords),
         #[prost(message, tag = "9")]
         Forget(super::ForgetOutcomes),
+        #[prost(message, tag = "10")]
+        SetVectors(super::VectorSet),
     }
 }
 impl ::prost::Name for ImageCommand {
@@ -1424,10 +1765,32 @@ impl ::prost::Name for ImageCommand {
         "/omma.internal.v1.ImageCommand".into()
     }
 }
+/// The named vectors of a collection at some time. A group adds those that are new to it, and drops those that the set
+/// lacks although it could know them. So sets may arrive late, or twice.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VectorSet {
+    /// Highest id that a vector of the collection has had until then.
+    #[prost(uint32, tag = "1")]
+    pub last_id: u32,
+    /// Without counts and digests.
+    #[prost(btree_map = "uint32, message", tag = "2")]
+    pub vectors: ::prost::alloc::collections::BTreeMap<u32, StoredVector>,
+}
+impl ::prost::Name for VectorSet {
+    const NAME: &'static str = "VectorSet";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.VectorSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.VectorSet".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PutRecords {
-    #[prost(uint32, tag = "1")]
-    pub dimension: u32,
+    /// What the proposer knew. The put is refused if the group knows a newer vector, which its pictures would lack.
+    #[prost(message, optional, tag = "1")]
+    pub vectors: ::core::option::Option<VectorSet>,
     /// At most 4096: the key of a record consists of the log index and its position in this list.
     #[prost(message, repeated, tag = "2")]
     pub records: ::prost::alloc::vec::Vec<PutRecord>,
@@ -1455,9 +1818,9 @@ impl ::prost::Name for PutRecords {
 pub struct PutRecord {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Packed little-endian f32, of unit length.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub embedding: ::prost::bytes::Bytes,
+    /// By the ids of their vectors: packed little-endian f32, of unit length. Those of dropped vectors are ignored.
+    #[prost(btree_map = "uint32, bytes", tag = "2")]
+    pub embeddings: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     #[prost(btree_map = "string, message", tag = "3")]
     pub attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -1477,6 +1840,13 @@ pub struct PutRecord {
     /// The record is only stored if the image has this etag; empty: if there is no image.
     #[prost(string, optional, tag = "8")]
     pub expected_etag: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only gives the stored image these embeddings.
+    #[prost(bool, tag = "9")]
+    pub amends: bool,
+    /// With amends: the key of the record that the embeddings were computed from. Nothing happens if the image has another
+    /// one by now, and embeddings that it has stay. 0: any record.
+    #[prost(uint64, tag = "10")]
+    pub computed_from: u64,
 }
 impl ::prost::Name for PutRecord {
     const NAME: &'static str = "PutRecord";
@@ -1565,8 +1935,8 @@ pub struct ImportRecords {
     pub dropped_uids: ::prost::alloc::vec::Vec<u64>,
     #[prost(string, repeated, tag = "5")]
     pub removed_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(uint32, tag = "6")]
-    pub dimension: u32,
+    #[prost(message, optional, tag = "6")]
+    pub vectors: ::core::option::Option<VectorSet>,
     #[prost(message, repeated, tag = "7")]
     pub records: ::prost::alloc::vec::Vec<PutRecord>,
     #[prost(message, repeated, tag = "8")]
@@ -1621,7 +1991,7 @@ impl ::prost::Name for ForgetOutcomes {
 /// Result of a command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOutcome {
-    /// For a put: the effect of each record. UNSPECIFIED if the image does not have the expected etag.
+    /// For a put: the effect of each record. UNSPECIFIED if the image is not the expected one.
     #[prost(enumeration = "super::super::v1::PutEffect", repeated, tag = "1")]
     pub effects: ::prost::alloc::vec::Vec<i32>,
     /// For a delete: number of images that existed.
@@ -1712,6 +2082,8 @@ pub enum ImageRefusal {
     SlotsMoved = 5,
     /// The step or batch is not the next one of the move.
     OutOfStep = 6,
+    /// The collection has a vector that the proposer did not know.
+    StaleVectors = 7,
 }
 impl ImageRefusal {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1727,6 +2099,7 @@ impl ImageRefusal {
             Self::RequestIdReused => "IMAGE_REFUSAL_REQUEST_ID_REUSED",
             Self::SlotsMoved => "IMAGE_REFUSAL_SLOTS_MOVED",
             Self::OutOfStep => "IMAGE_REFUSAL_OUT_OF_STEP",
+            Self::StaleVectors => "IMAGE_REFUSAL_STALE_VECTORS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1739,6 +2112,7 @@ impl ImageRefusal {
             "IMAGE_REFUSAL_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
             "IMAGE_REFUSAL_SLOTS_MOVED" => Some(Self::SlotsMoved),
             "IMAGE_REFUSAL_OUT_OF_STEP" => Some(Self::OutOfStep),
+            "IMAGE_REFUSAL_STALE_VECTORS" => Some(Self::StaleVectors),
             _ => None,
         }
     }
@@ -1772,10 +2146,13 @@ pub struct GetMetadataResponse {
     /// Leaders that this node knows, so that a coordinator need not search for them.
     #[prost(message, repeated, tag = "2")]
     pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
-    /// That of this node's model; absent if that is not the cluster's model. It is not replicated, so that it can be
-    /// improved without a new cluster.
-    #[prost(message, optional, tag = "3")]
-    pub calibration: ::core::option::Option<Calibration>,
+    /// Of the models that this node has loaded, by the ids of their vector spaces. They are not replicated, so that they can
+    /// be improved without a new cluster.
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub traits: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ModelTraits,
+    >,
 }
 impl ::prost::Name for GetMetadataResponse {
     const NAME: &'static str = "GetMetadataResponse";
@@ -1785,6 +2162,25 @@ impl ::prost::Name for GetMetadataResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.GetMetadataResponse".into()
+    }
+}
+/// What is known of a model besides its vector space.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct ModelTraits {
+    #[prost(message, optional, tag = "1")]
+    pub calibration: ::core::option::Option<Calibration>,
+    /// It has a text tower, or a table of words.
+    #[prost(bool, tag = "2")]
+    pub takes_words: bool,
+}
+impl ::prost::Name for ModelTraits {
+    const NAME: &'static str = "ModelTraits";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ModelTraits".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ModelTraits".into()
     }
 }
 /// What a model's scores mean, for each kind of query. Absent: not known.
@@ -4602,18 +4998,113 @@ pub mod placement_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// The group and collection of a request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreModelFileRequest {
+    #[prost(message, optional, tag = "1")]
+    pub part: ::core::option::Option<super::super::v1::UploadModelFileRequest>,
+}
+impl ::prost::Name for StoreModelFileRequest {
+    const NAME: &'static str = "StoreModelFileRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.StoreModelFileRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.StoreModelFileRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreModelFileResponse {
+    #[prost(uint64, tag = "1")]
+    pub received_bytes: u64,
+}
+impl ::prost::Name for StoreModelFileResponse {
+    const NAME: &'static str = "StoreModelFileResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.StoreModelFileResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.StoreModelFileResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadModelFileRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub digest: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+}
+impl ::prost::Name for ReadModelFileRequest {
+    const NAME: &'static str = "ReadModelFileRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ReadModelFileRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ReadModelFileRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadModelFileResponse {
+    /// Up to 4 MiB.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub data: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for ReadModelFileResponse {
+    const NAME: &'static str = "ReadModelFileResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ReadModelFileResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ReadModelFileResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PrepareModelRequest {
+    /// Without a vector space.
+    #[prost(message, optional, tag = "1")]
+    pub model: ::core::option::Option<super::super::v1::Model>,
+}
+impl ::prost::Name for PrepareModelRequest {
+    const NAME: &'static str = "PrepareModelRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.PrepareModelRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.PrepareModelRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PrepareModelResponse {
+    /// Absent until the model is loaded.
+    #[prost(message, optional, tag = "1")]
+    pub vector_space: ::core::option::Option<super::super::v1::VectorSpace>,
+}
+impl ::prost::Name for PrepareModelResponse {
+    const NAME: &'static str = "PrepareModelResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.PrepareModelResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.PrepareModelResponse".into()
+    }
+}
+/// The group and collection of a request.
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupRequestHeader {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
-    #[prost(uint32, tag = "3")]
-    pub dimension: u32,
-    /// The collection's vector space id.
-    #[prost(string, tag = "4")]
-    pub vector_space_id: ::prost::alloc::string::String,
+    /// The collection's named vectors in the sender's cluster map, and the highest id that one has had.
+    #[prost(message, repeated, tag = "3")]
+    pub vectors: ::prost::alloc::vec::Vec<super::super::v1::NamedVector>,
+    #[prost(uint32, tag = "4")]
+    pub last_vector_id: u32,
     /// Epoch of the sender's cluster map.
     #[prost(uint64, tag = "5")]
     pub epoch: u64,
@@ -4733,7 +5224,7 @@ impl ::prost::Name for DeleteImagesResponse {
         "/omma.internal.v1.DeleteImagesResponse".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetImagesRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
@@ -4804,11 +5295,36 @@ impl ::prost::Name for SearchGroupRequest {
         "/omma.internal.v1.SearchGroupRequest".into()
     }
 }
+/// What a query compares with one named vector.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VectorQuery {
+    #[prost(uint32, tag = "1")]
+    pub vector_id: u32,
+    /// Of unit length, as packed little-endian f32.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub embedding: ::prost::bytes::Bytes,
+    /// Part of this vector in the score. Those of a query add up to 1.
+    #[prost(float, tag = "3")]
+    pub weight: f32,
+    /// What counts as the score of an image that lacks this vector but has another one of the query.
+    #[prost(float, tag = "4")]
+    pub missing_score: f32,
+}
+impl ::prost::Name for VectorQuery {
+    const NAME: &'static str = "VectorQuery";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.VectorQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.VectorQuery".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GroupQuery {
-    /// Of unit length, as packed little-endian f32.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub embedding: ::prost::bytes::Bytes,
+    /// At least one.
+    #[prost(message, repeated, tag = "1")]
+    pub vectors: ::prost::alloc::vec::Vec<VectorQuery>,
     /// Most hits.
     #[prost(uint32, tag = "2")]
     pub k: u32,
@@ -4860,6 +5376,9 @@ pub struct SearchGroupResponse {
     pub hits: ::prost::alloc::vec::Vec<GroupHits>,
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
+    /// Number of images that lack a vector, by its id. Without the vectors that all images have.
+    #[prost(btree_map = "uint32, uint64", tag = "3")]
+    pub unseen_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
 impl ::prost::Name for SearchGroupResponse {
     const NAME: &'static str = "SearchGroupResponse";
@@ -4913,11 +5432,14 @@ impl ::prost::Name for GroupHit {
 pub struct EncodePictureRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub picture: ::prost::bytes::Bytes,
-    /// Required vector space of the embedding. FAILED_PRECONDITION if the encoder has another one.
+    /// Chooses the model. MODEL_NOT_READY if this node has not loaded it.
     #[prost(string, tag = "2")]
     pub vector_space_id: ::prost::alloc::string::String,
     #[prost(fixed64, tag = "3")]
     pub client: u64,
+    /// For a job: the picture only gets processor time that requests leave.
+    #[prost(bool, tag = "4")]
+    pub background: bool,
 }
 impl ::prost::Name for EncodePictureRequest {
     const NAME: &'static str = "EncodePictureRequest";
@@ -5136,47 +5658,6 @@ impl ::prost::Name for CountGroupResponse {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeleteMatchingRequest {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<GroupRequestHeader>,
-    #[prost(message, optional, tag = "2")]
-    pub filter: ::core::option::Option<super::super::v1::Filter>,
-    #[prost(fixed64, tag = "3")]
-    pub client: u64,
-    /// Deletes nothing: only returns an applied index that covers all earlier deletions.
-    #[prost(bool, tag = "4")]
-    pub dry_run: bool,
-}
-impl ::prost::Name for DeleteMatchingRequest {
-    const NAME: &'static str = "DeleteMatchingRequest";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.DeleteMatchingRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.DeleteMatchingRequest".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteMatchingResponse {
-    #[prost(uint32, tag = "1")]
-    pub deleted_count: u32,
-    #[prost(uint64, tag = "2")]
-    pub remaining_count: u64,
-    #[prost(uint64, tag = "3")]
-    pub applied_index: u64,
-}
-impl ::prost::Name for DeleteMatchingResponse {
-    const NAME: &'static str = "DeleteMatchingResponse";
-    const PACKAGE: &'static str = "omma.internal.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.DeleteMatchingResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.DeleteMatchingResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropCollectionRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
@@ -5260,7 +5741,7 @@ impl ::prost::Name for ReplicaState {
     }
 }
 /// What one group has of one collection, according to this node's replica.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CollectionCount {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
@@ -5273,6 +5754,9 @@ pub struct CollectionCount {
     pub digest: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "5")]
     pub thumbnail_bytes: u64,
+    /// Number of images that have a vector, by its id.
+    #[prost(btree_map = "uint32, uint64", tag = "6")]
+    pub vector_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
 }
 impl ::prost::Name for CollectionCount {
     const NAME: &'static str = "CollectionCount";
@@ -5284,7 +5768,7 @@ impl ::prost::Name for CollectionCount {
         "/omma.internal.v1.CollectionCount".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BeginGroupBackupRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
@@ -5321,7 +5805,7 @@ impl ::prost::Name for BeginGroupBackupResponse {
         "/omma.internal.v1.BeginGroupBackupResponse".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadGroupBackupRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
@@ -5759,33 +6243,6 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "CountGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes images of one group that satisfy a filter. Only for the leader.
-        pub async fn delete_matching(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteMatchingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteMatchingResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/DeleteMatching",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.internal.v1.ShardService", "DeleteMatching"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
         /// Removes a collection from a group for good.
         pub async fn drop_collection(
             &mut self,
@@ -5946,6 +6403,87 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Stores a part of a model's file on this node.
+        pub async fn store_model_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StoreModelFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoreModelFileResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/StoreModelFile",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "StoreModelFile"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads a part of a model's file, for another node.
+        pub async fn read_model_file(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadModelFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadModelFileResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/ReadModelFile",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "ReadModelFile"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets this node get, check and load a model that the cluster does not have yet. Returns how far it is.
+        pub async fn prepare_model(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PrepareModelRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrepareModelResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/PrepareModel",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "PrepareModel"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6024,14 +6562,6 @@ pub mod shard_service_server {
             tonic::Response<super::CountGroupResponse>,
             tonic::Status,
         >;
-        /// Deletes images of one group that satisfy a filter. Only for the leader.
-        async fn delete_matching(
-            &self,
-            request: tonic::Request<super::DeleteMatchingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteMatchingResponse>,
-            tonic::Status,
-        >;
         /// Removes a collection from a group for good.
         async fn drop_collection(
             &self,
@@ -6078,6 +6608,30 @@ pub mod shard_service_server {
             request: tonic::Request<super::ImportRecordsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ImportRecordsResponse>,
+            tonic::Status,
+        >;
+        /// Stores a part of a model's file on this node.
+        async fn store_model_file(
+            &self,
+            request: tonic::Request<super::StoreModelFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StoreModelFileResponse>,
+            tonic::Status,
+        >;
+        /// Reads a part of a model's file, for another node.
+        async fn read_model_file(
+            &self,
+            request: tonic::Request<super::ReadModelFileRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadModelFileResponse>,
+            tonic::Status,
+        >;
+        /// Lets this node get, check and load a model that the cluster does not have yet. Returns how far it is.
+        async fn prepare_model(
+            &self,
+            request: tonic::Request<super::PrepareModelRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrepareModelResponse>,
             tonic::Status,
         >;
     }
@@ -6518,51 +7072,6 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/DeleteMatching" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteMatchingSvc<T: ShardService>(pub Arc<T>);
-                    impl<
-                        T: ShardService,
-                    > tonic::server::UnaryService<super::DeleteMatchingRequest>
-                    for DeleteMatchingSvc<T> {
-                        type Response = super::DeleteMatchingResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteMatchingRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ShardService>::delete_matching(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteMatchingSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/omma.internal.v1.ShardService/DropCollection" => {
                     #[allow(non_camel_case_types)]
                     struct DropCollectionSvc<T: ShardService>(pub Arc<T>);
@@ -6820,6 +7329,141 @@ pub mod shard_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportRecordsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/StoreModelFile" => {
+                    #[allow(non_camel_case_types)]
+                    struct StoreModelFileSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::StoreModelFileRequest>
+                    for StoreModelFileSvc<T> {
+                        type Response = super::StoreModelFileResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StoreModelFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::store_model_file(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StoreModelFileSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/ReadModelFile" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadModelFileSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::ReadModelFileRequest>
+                    for ReadModelFileSvc<T> {
+                        type Response = super::ReadModelFileResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadModelFileRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::read_model_file(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadModelFileSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/PrepareModel" => {
+                    #[allow(non_camel_case_types)]
+                    struct PrepareModelSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::PrepareModelRequest>
+                    for PrepareModelSvc<T> {
+                        type Response = super::PrepareModelResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PrepareModelRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::prepare_model(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PrepareModelSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
