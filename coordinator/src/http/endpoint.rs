@@ -9,7 +9,7 @@ use prost::Message;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::call::Call;
 use super::request::{COMMON_PARAMETERS, RestRequest};
@@ -125,6 +125,14 @@ impl Route {
     /// The names of the parts of the path.
     pub(super) fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
         self.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+    }
+
+    /// The schemas of the parts of the path: texts, unless the RPC's request has a number of that name.
+    pub(super) fn path_schemas(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let fields = properties((self.request)(generator));
+        let is_number = |name| fields.get(name).is_some_and(|field| field["type"] == "integer");
+        let schema = |name| json!({ "type": if is_number(name) { "integer" } else { "string" } });
+        self.path_parameters().map(|name| (name.to_owned(), schema(name))).collect()
     }
 
     /// The schemas of those fields of the RPC's request that are neither in the path nor in headers.

@@ -21,10 +21,10 @@ use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
 use super::failure::RestError;
 use super::form::{Form, FormFile};
-use super::request::{COMMON_PARAMETERS, RestRequest};
+use super::request::{COMMON_PARAMETERS, RestRequest, repeated};
 use super::response::{Answer, cached_response, json_response};
 
-/// An image to store: a picture, or an embedding that was computed elsewhere.
+/// An image to store: a picture, or embeddings that were computed elsewhere.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct NewImage {
@@ -32,7 +32,13 @@ pub(super) struct NewImage {
     id: String,
     #[schemars(with = "Option<json::Base64>")]
     picture: Option<String>,
+    /// For the vector that the collection was created with.
     embedding: Option<Vec<f32>>,
+    /// By the names of their vectors. Beside a picture, they can only be for vectors without a model.
+    #[serde(deserialize_with = "json::map")]
+    embeddings: BTreeMap<String, Vec<f32>>,
+    /// Gives the stored image these embeddings, and leaves all else of it as it is.
+    amend: bool,
     /// They replace all previous ones.
     #[serde(deserialize_with = "json::attributes")]
     attributes: BTreeMap<String, pb::AttributeValue>,
@@ -59,10 +65,15 @@ impl NewImage {
             (None, None) => None,
             _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
         };
-        let Self { id, attributes, reencode, if_match, if_absent, .. } = self;
+        let Self { id, attributes, reencode, if_match, if_absent, amend, .. } = self;
         let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
-        Ok(pb::NewImage { id, content, attributes, reencode, if_match: if_match.unwrap_or_default(), if_absent })
+        let (if_match, embeddings) = (if_match.unwrap_or_default(), named(self.embeddings));
+        Ok(pb::NewImage { id, content, attributes, reencode, if_match, if_absent, embeddings, amend })
     }
+}
+
+fn named(embeddings: BTreeMap<String, Vec<f32>>) -> BTreeMap<String, pb::Embedding> {
+    embeddings.into_iter().map(|(name, values)| (name, pb::Embedding { values })).collect()
 }
 
 fn picture(id: &str, data: Bytes) -> pb::NewImage {
@@ -72,31 +83,39 @@ fn picture(id: &str, data: Bytes) -> pb::NewImage {
 #[derive(Debug, Deserialize)]
 struct Attributes(#[serde(deserialize_with = "json::attributes")] BTreeMap<String, pb::AttributeValue>);
 
+#[derive(Debug, Deserialize)]
+struct Embeddings(#[serde(deserialize_with = "json::map")] BTreeMap<String, Vec<f32>>);
+
 /// An attribute from a query string: JSON or a time if it can be read so, otherwise a text.
 fn attribute(text: &str) -> pb::AttributeValue {
     serde_json::from_str(text).unwrap_or_else(|_| parse_timestamp(text).map_or_else(|| string(text), timestamp))
 }
 
 /// Adds attributes that the image does not have yet. A name that is given several times has a list of texts. An object
-/// that is called `attributes` has several of them, as in JSON.
+/// that is called `attributes` has several of them, and one that is called `embeddings` is none, as in JSON.
 fn add_attributes<'a>(
     image: &mut pb::NewImage,
     texts: impl IntoIterator<Item = &'a (String, String)>,
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
-        if ["if_match", "if_absent", "reencode"].contains(&name.as_str()) {
+        if ["if_match", "if_absent", "reencode", "amend"].contains(&name.as_str()) {
             let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
             return Err(ApiError::field(name, advice));
         }
-        if name != "attributes" || !text.trim_start().starts_with('{') {
-            given.entry(name).or_default().push(text);
-            continue;
-        }
-        let Attributes(several) = serde_json::from_str(text)
-            .map_err(|e| ApiError::field(name, format!("is not valid JSON for attributes: {e}")))?;
-        for (name, value) in several {
-            image.attributes.entry(name).or_insert(value);
+        let unreadable = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
+        match (name.as_str(), text.trim_start().starts_with('{')) {
+            ("attributes", true) => {
+                let Attributes(several) = serde_json::from_str(text).map_err(unreadable)?;
+                for (name, value) in several {
+                    image.attributes.entry(name).or_insert(value);
+                }
+            }
+            ("embeddings", true) if !image.embeddings.is_empty() => return Err(repeated(name)),
+            ("embeddings", true) => {
+                image.embeddings = named(serde_json::from_str::<Embeddings>(text).map_err(unreadable)?.0);
+            }
+            _ => given.entry(name).or_default().push(text),
         }
     }
     for (name, texts) in given {
@@ -132,6 +151,9 @@ fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
 fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     let mut common = pb::NewImage::default();
     add_attributes(&mut common, &form.texts)?;
+    if !common.embeddings.is_empty() {
+        return Err(ApiError::field("embeddings", "belong to one image: PUT it by its id, or send JSON"));
+    }
     // Each file gets a copy, long before the API checks the limits.
     let strings = common.attributes.values().map(|value| match &value.kind {
         Some(Kind::StringListValue(list)) => list.values.len(),

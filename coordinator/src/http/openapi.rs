@@ -72,8 +72,10 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
 
 fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     let (text, fields) = (json!({ "type": "string" }), properties((route.request)(generator)));
-    let in_path =
-        route.path_parameters().map(|name| json!({ "name": name, "in": "path", "required": true, "schema": text }));
+    let schemas = route.path_schemas(generator);
+    let in_path = route
+        .path_parameters()
+        .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schemas[name] }));
     let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
         // A parameter is left out, and never null.
         if let Some(given) = schema.pointer("/anyOf/0").cloned() {

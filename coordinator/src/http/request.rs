@@ -19,6 +19,7 @@ pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"]
 /// The names that a route knows, with their schemas.
 #[derive(Debug, Default)]
 pub(super) struct Known {
+    pub(super) path: Map<String, Value>,
     pub(super) parameters: Map<String, Value>,
     /// The fields of a body that is the RPC's request.
     pub(super) body: Map<String, Value>,
@@ -69,8 +70,9 @@ impl RestRequest {
             add::<T>(&mut fields, name, typed(name, &texts, &self.known.parameters[name])?)?;
         }
         for (name, text) in &self.path {
-            if !add::<T>(&mut fields, name, json!(text))? {
-                add::<T>(&mut fields, "name", json!(text))?;
+            let value = typed(name, &[text], self.known.path.get(name).unwrap_or(&Value::Null))?;
+            if !add::<T>(&mut fields, name, value.clone())? {
+                add::<T>(&mut fields, "name", value)?;
             }
         }
         // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.

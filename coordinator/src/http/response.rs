@@ -18,7 +18,8 @@ pub(super) fn json_response(answer: &impl Serialize) -> Response<Body> {
     let value = json!(answer);
     let headers = [(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")];
     let mut response = (headers, value.to_string()).into_response();
-    if let Some(token) = value["session_token"].as_str().and_then(|token| HeaderValue::from_str(token).ok()) {
+    let token = value["session_token"].as_str().or(value["job"]["session_token"].as_str());
+    if let Some(token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {
         response.headers_mut().insert(SESSION, token);
     }
     response

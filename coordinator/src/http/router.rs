@@ -26,7 +26,11 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: P
     let mut router = Router::new();
     for route in routes {
         let (gateway, generator) = (gateway.clone(), &mut SchemaGenerator::default());
-        let known = Arc::new(Known { parameters: route.parameters(generator), body: route.body_fields(generator) });
+        let known = Arc::new(Known {
+            path: route.path_schemas(generator),
+            parameters: route.parameters(generator),
+            body: route.body_fields(generator),
+        });
         let handler = async move |request| {
             let answer = answer(route, known.clone(), gateway.clone(), request).await;
             answer.unwrap_or_else(|failure| failure.answer(""))

@@ -1,14 +1,14 @@
 //! The routes of searches.
 
 use omma_common::error::ApiError;
-use omma_common::limits::MAX_QUERIES;
+use omma_common::limits::{MAX_QUERIES, MAX_VECTORS};
 use omma_proto::v1::query::Target;
 use omma_proto::{json, v1 as pb};
-use schemars::{JsonSchema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 
 use super::call::Call;
-use super::endpoint::{BodyKind, Endpoint};
+use super::endpoint::{BodyKind, Endpoint, properties};
 use super::images::decoded;
 use super::request::{RestRequest, repeated};
 use super::response::{Answer, json_response};
@@ -31,6 +31,9 @@ struct JsonQuery {
     /// Up to 16 targets, which are added up by their weights.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_PARTS>")]
     parts: Vec<QueryTermJson>,
+    /// The named vectors to compare: up to 8, which give one ranking. Empty: the collection's default vector.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_VECTORS>")]
+    vectors: Vec<WeightedVector>,
     /// Number of hits: 1 to 1000; 0 means 10.
     k: u32,
     /// Only finds images whose attributes satisfy it.
@@ -47,6 +50,38 @@ struct JsonQuery {
     group_size: u32,
     /// Returns the attributes of the hits.
     attributes: bool,
+}
+
+/// A named vector in a query.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct WeightedVector {
+    name: String,
+    /// 0.001 to 100. Absent: 1.
+    weight: Option<f32>,
+}
+
+impl WeightedVector {
+    fn parse(text: &str) -> Result<Self, ApiError> {
+        let (name, weight) = text.split_once(':').map_or((text, None), |(name, weight)| (name, Some(weight)));
+        let wrong = |_| ApiError::field("vector", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
+        Ok(Self { name: name.to_owned(), weight: weight.map(str::parse).transpose().map_err(wrong)? })
+    }
+}
+
+/// How a query string or a form says [`JsonQuery::vectors`].
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+struct VectorParameters {
+    /// A named vector to compare, as `NAME` or `NAME:WEIGHT`. Several give one ranking.
+    vector: Vec<String>,
+}
+
+/// The schema of all parameters of a search.
+fn parameters(generator: &mut SchemaGenerator) -> Schema {
+    let mut all = properties(JsonQuery::json_schema(generator));
+    all.extend(properties(VectorParameters::json_schema(generator)));
+    json_schema!({ "properties": all })
 }
 
 /// One part of a query with several.
@@ -90,6 +125,7 @@ impl JsonQuery {
             like: self.like.or(other.like),
             text: self.text.or(other.text),
             parts: self.parts,
+            vectors: if self.vectors.is_empty() { other.vectors } else { self.vectors },
             k: if self.k == 0 { other.k } else { self.k },
             filter: self.filter.or(other.filter),
             min_score: self.min_score.or(other.min_score),
@@ -118,8 +154,11 @@ impl JsonQuery {
             return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
         }
         let group_by = self.group_by.map(|attribute| pb::GroupBy { attribute, max_hits: self.group_size });
+        let vectors =
+            self.vectors.into_iter().map(|WeightedVector { name, weight }| pb::WeightedVector { name, weight });
         Ok(pb::Query {
             target,
+            vectors: vectors.collect(),
             k: self.k,
             min_score: self.min_score,
             min_relevance: self.min_relevance,
@@ -135,6 +174,8 @@ impl JsonQuery {
 fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     rest_request.check_names()?;
     let mut wanted: JsonQuery = rest_request.parameters()?;
+    let VectorParameters { vector } = rest_request.parameters()?;
+    wanted.vectors = vector.iter().map(|text| WeightedVector::parse(text)).collect::<Result<_, _>>()?;
     if rest_request.is_json() {
         let body = rest_request.json::<JsonQuery>()?;
         // To ignore one of two filters would find images that the client has excluded.
@@ -166,7 +207,7 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
 /// A search whose query is in the query string.
 pub(crate) fn by_parameters() -> Endpoint {
     let endpoint = Endpoint::new::<pb::SearchResponse>("SearchByParameters", |call| Box::pin(serve_one(call)));
-    Endpoint { more_parameters: Some(JsonQuery::json_schema), ..endpoint }
+    Endpoint { more_parameters: Some(parameters), ..endpoint }
 }
 
 pub(crate) fn by_body() -> Endpoint {

@@ -11,6 +11,7 @@ use axum::http::{Request, Response, StatusCode, header};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use omma_common::error::{ApiError, Reason};
+use omma_proto::v1 as pb;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -55,7 +56,7 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
 /// A request to a route, without its body. `query` has parameters of the query string.
 fn request(route: &Route, query: &str, key: Option<&NewKey>) -> axum::http::request::Builder {
     let path =
-        route.path_parameters().fold(route.path.to_owned(), |path, name| path.replace(&format!("{{{name}}}"), "a"));
+        route.path_parameters().fold(route.path.to_owned(), |path, name| path.replace(&format!("{{{name}}}"), "1"));
     let request = Request::builder().method(&route.method).uri(format!("{path}?{query}"));
     let request = request.header(header::CONTENT_TYPE, "application/json");
     key.iter().fold(request, |request, key| request.header(header::AUTHORIZATION, format!("Bearer {}", key.key)))
@@ -137,6 +138,35 @@ async fn pictures_can_be_sent_as_forms() {
     }
 }
 
+/// The message that a request becomes.
+async fn message<M: prost::Message + Default>(method: &str, path: &str, body: &'static str) -> Option<M> {
+    let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
+    let (api, arrived) = api(&[&key]);
+    let request = Request::builder().method(method).uri(path);
+    let request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.key));
+    api.oneshot(request.body(Body::from(body)).unwrap()).await.unwrap();
+    let (_, bytes) = arrived.lock().pop()?;
+    Some(M::decode(bytes.get(5..)?).unwrap())
+}
+
+#[tokio::test]
+async fn vectors_and_jobs_can_be_named_in_addresses() {
+    let vector = |name: &str, weight| pb::WeightedVector { name: name.into(), weight };
+    let search = "/v1/collections/photos/search?like=a&vector=one&vector=two:0.5";
+    for (body, expected) in [
+        ("", vec![vector("one", None), vector("two", Some(0.5))]),
+        (r#"{"vectors": [{"name": "three", "weight": 2}]}"#, vec![vector("three", Some(2.0))]),
+    ] {
+        let request: pb::SearchRequest = message("POST", search, body).await.unwrap();
+        assert_eq!(request.query.unwrap().vectors, expected);
+    }
+    let put = "/v1/collections/photos/images/a?embeddings=%7B%22mine%22:[0.5]%7D";
+    let image = message::<pb::PutImagesRequest>("PUT", put, "a picture").await.unwrap().images.remove(0);
+    assert_eq!((&image.embeddings["mine"].values[..], image.attributes.len()), (&[0.5][..], 0));
+    assert_eq!(message::<pb::PauseJobRequest>("POST", "/v1/jobs/17/pause", "").await.unwrap().job_id, 17);
+    assert_eq!(message::<pb::GetJobRequest>("GET", "/v1/jobs/latest", "").await, None);
+}
+
 #[tokio::test]
 async fn what_would_be_ignored_or_multiplied_is_refused() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
@@ -164,6 +194,8 @@ async fn errors_name_what_is_wrong_in_a_body() {
         ("images", r#"{"images": [{"id": "a", "picture": "!"}]}"#, 400, "images[0].picture"),
         ("images", r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#, 400, "null"),
         ("search?attributes=1", r#"{"like": "a"}"#, 400, "attributes cannot be"),
+        ("search?vector=a:much", r#"{"like": "a"}"#, 400, "NAME:WEIGHT"),
+        ("search", r#"{"like": "a", "vectors": [{"weight": 2}]}"#, 400, "name"),
         ("search?group_size=2", r#"{"like": "a"}"#, 400, "needs group_by"),
         ("delete", r#"{"collection": "other", "ids": ["a"]}"#, 400, "collection does not belong"),
         ("delete", r#"["other", ["a"]]"#, 400, "body"),
