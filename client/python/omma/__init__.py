@@ -17,13 +17,15 @@ from importlib.metadata import PackageNotFoundError, version
 from omma import aio, errors, results
 from omma._filters import Where
 from omma._pictures import Picture
-from omma._queries import Part, Query
+from omma._queries import Models, Part, Query
 from omma._settings import Consistency
 from omma._sources import Source
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
+from omma._sync._jobs import Jobs
+from omma._sync._models import CollectionModels
 from omma.errors import OmmaError
-from omma.results import Hit, Hits, Image, Images, Report
+from omma.results import Hit, Hits, Image, Images, Job, Report
 
 try:
     __version__ = version("omma")
@@ -34,11 +36,15 @@ except PackageNotFoundError:
 __all__ = [
     "Client",
     "Collection",
+    "CollectionModels",
     "Consistency",
     "Hit",
     "Hits",
     "Image",
     "Images",
+    "Job",
+    "Jobs",
+    "Models",
     "OmmaError",
     "Part",
     "Picture",

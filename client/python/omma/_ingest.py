@@ -12,6 +12,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 import grpc
@@ -19,7 +20,7 @@ from blake3 import blake3
 from google.protobuf.message import Message
 
 from omma import _pictures, _sources, errors
-from omma._progress import ProgressLine
+from omma._progress import ProgressLine, ingest_line
 from omma._proto import api_pb2 as pb
 from omma._session import Session
 from omma._settings import Backoff, Settings, retry_delay
@@ -90,7 +91,7 @@ class Ingest:
         self._replace_attributes, self._reencode = replace_attributes, reencode
         self._may_replace = replace or not self._source.has_made_ids
         self._report = Report(skipped=self._source.skipped)
-        self._progress = ProgressLine(self._report, self._source.total, progress)
+        self._progress, self._describe = ProgressLine(progress), partial(ingest_line, self._report, self._source.total)
         # Guards the fields below and the report. Each thread has a condition of its own: if all waited for the same one,
         # each picture would wake them all.
         self._lock = threading.RLock()
@@ -119,7 +120,7 @@ class Ingest:
             self._collection = found.collection.name
             for item in self._source.items:
                 self._add(item)
-                self._progress.update()
+                self._progress.update(self._describe)
             with self._lock:
                 self._wait_until(self._window.is_empty)
         except (errors.OmmaError, KeyboardInterrupt) as error:
@@ -186,7 +187,7 @@ class Ingest:
         """Waits while holding the lock. Cancels a stream that does not answer, so that a new one is opened."""
         while not self._error and not condition():
             self._window_drained.wait(0.2)
-            self._progress.update()
+            self._progress.update(self._describe)
             is_silent = time.monotonic() - self._last_response_at > _RESPONSE_TIMEOUT
             if self._call and self._window.unanswered and is_silent:
                 self._last_response_at = time.monotonic()
@@ -242,7 +243,8 @@ class Ingest:
                     image.attributes[name].CopyFrom(stored.attributes[name])
             image.if_match, image.if_absent = stored.etag if stored else "", not stored
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
-            (unchanged if is_same and has_same_attributes and not image.reencode else changed).append(entry)
+            adds_embeddings = image.reencode or image.embeddings or (stored and stored.needs_picture)
+            (unchanged if is_same and has_same_attributes and not adds_embeddings else changed).append(entry)
         with self._lock:
             self._report.unchanged += len(unchanged)
             for entry in conflicts:

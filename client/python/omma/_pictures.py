@@ -65,24 +65,46 @@ Picture: TypeAlias = str | os.PathLike[str] | bytes | bytearray | memoryview | F
 
 
 def new_image(id: str, picture: Any, *attributes: Mapping[str, Any] | None) -> pb.NewImage:
-    """Returns an image to store. Raises InvalidArgumentError for unsupported pictures and attributes."""
-    check_text("the id", id)
-    content = to_content(picture)
-    typed = {name: value for some in attributes if some is not None for name, value in attributes_to_proto(some).items()}
-    if isinstance(content, bytes):
-        return pb.NewImage(id=id, picture=content, attributes=typed)
-    return pb.NewImage(id=id, embedding=content, attributes=typed)
+    """Returns an image to store. A dict that is called `embeddings` is no attribute: it has embeddings by the names of their
+    models, and then there need be no picture. Raises InvalidArgumentError for unsupported pictures and attributes.
+    """
+    image = pb.NewImage(id=check_text("the id", id))
+    for some in attributes:
+        if embeddings := embeddings_in(some):
+            for name, values in embeddings.items():
+                image.embeddings[check_text("the name of a model", name)].CopyFrom(to_embedding(values))
+        if some is not None:
+            others = {name: value for name, value in some.items() if name != "embeddings"} if embeddings else some
+            for name, value in attributes_to_proto(others).items():
+                image.attributes[name].CopyFrom(value)
+    if picture is not None or not image.embeddings:
+        content = to_content(picture)
+        image.MergeFrom(pb.NewImage(picture=content) if isinstance(content, bytes) else pb.NewImage(embedding=content))
+    return image
+
+
+def embeddings_in(attributes: Any) -> Mapping[Any, Any]:
+    """Returns the named embeddings among the attributes of an image."""
+    embeddings = attributes.get("embeddings") if hasattr(attributes, "get") else None
+    return embeddings if isinstance(embeddings, Mapping) else {}
+
+
+def to_embedding(values: Any) -> pb.Embedding:
+    """Raises InvalidArgumentError unless these are floats."""
+    try:
+        if values is None or isinstance(values, (bytes, Mapping)):
+            raise TypeError(f"this is {values!r:.30}")
+        return pb.Embedding(values=values.tolist() if hasattr(values, "tolist") else values)
+    except (TypeError, ValueError) as error:
+        hint = "pass pictures one by one, or use search_many or ingest"
+        raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
 
 
 def to_content(picture: Any) -> bytes | pb.Embedding:
     """Returns the bytes of a picture file, or an embedding. Raises InvalidArgumentError for unsupported objects."""
     shape = getattr(picture, "shape", None)
     if (shape is not None and len(shape) == 1) or isinstance(picture, (list, tuple)) or type(picture).__name__ == "array":
-        try:
-            return pb.Embedding(values=picture.tolist() if hasattr(picture, "tolist") else picture)
-        except (TypeError, ValueError) as error:
-            hint = "pass pictures one by one, or use search_many or ingest"
-            raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
+        return to_embedding(picture)
     data = _scale_if_too_large(_encode(picture))
     if not data:
         raise invalid_argument("the picture is empty", reason="INVALID_PICTURE")

@@ -1,38 +1,47 @@
-"""Shows the progress of an ingest."""
+"""Shows the progress of long calls."""
 
 from __future__ import annotations
 
 import sys
 import time
+from collections.abc import Callable
 
 from omma.results import Report
+
+
+def ingest_line(report: Report, total: int | None, seconds: float) -> str:
+    """Says how far an ingest is."""
+    of_all = f" of {total:,}" if total is not None else ""
+    failed = f", {len(report.failed):,} failed" if report.failed else ""
+    return f"{report.processed:,}{of_all} images, {report.processed / seconds:.0f}/s{failed}"
 
 
 class ProgressLine:
     """Shows progress in a single line, at a terminal or in a notebook."""
 
-    def __init__(self, report: Report, total: int | None, enabled: bool | None) -> None:
+    def __init__(self, enabled: bool | None) -> None:
         is_notebook = "ipykernel" in sys.modules
         self._out = sys.stdout if is_notebook else sys.stderr
         self._enabled = enabled if enabled is not None else is_notebook or self._out.isatty()
-        self._report, self._total = report, total
         self._started = self._updated = time.monotonic()
+        self._width = 0
 
-    def update(self) -> None:
-        """Writes the line, at most twice a second."""
+    def update(self, text: Callable[[float], str]) -> None:
+        """Writes the line, at most twice a second. `text` gets the seconds since the start."""
         now = time.monotonic()
         if self._enabled and now - self._updated > 0.5:
             self._updated = now
-            done, failed = self._report.processed, len(self._report.failed)
-            total = f" of {self._total:,}" if self._total is not None else ""
-            text = f"{done:,}{total} images, {done / (now - self._started):.0f}/s" + (
-                f", {failed:,} failed" if failed else ""
-            )
-            self._out.write(f"\r{text:<70}")
+            line = text(now - self._started).ljust(self._width)
+            self._width = len(line)
+            self._out.write(f"\r{line}")
             self._out.flush()
+
+    def show(self, text: str) -> None:
+        """Like `update`, for a text that is known."""
+        self.update(lambda _: text)
 
     def clear(self) -> None:
         """Clears the line."""
-        if self._updated != self._started:
-            self._out.write("\r" + " " * 70 + "\r")
+        if self._width:
+            self._out.write("\r" + " " * self._width + "\r")
             self._out.flush()

@@ -20,6 +20,11 @@ _MAX_BATCH_BYTES = 24 << 20
 _TARGETS = ("picture", "embedding", "like", "text")
 
 
+Models: TypeAlias = str | Iterable[str] | Mapping[str, float]
+"""The models that a search compares: a name, several names, or names with weights from 0.001 to 100. Several models give one
+ranking."""
+
+
 class Part(TypedDict, total=False):
     """One part of a query: exactly one of `picture`, `embedding`, `like` and `text`, and optionally a weight."""
 
@@ -47,6 +52,7 @@ class Query(TypedDict, total=False):
     more: Iterable[str]
     less: Iterable[str]
     parts: Iterable[Part | Mapping[str, Any]]
+    model: Models
     k: int
     where: Where
     min_score: float
@@ -79,6 +85,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         if group_by
         else None,
         accuracy=options.get("accuracy"),
+        vectors=_to_vectors(options.get("model", ())),
     )
     targets = [_to_target(part) for part in _collect_parts(options)]
     if not targets:
@@ -92,6 +99,16 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         case str(name):
             setattr(query, name, getattr(targets[0], name))
     return query
+
+
+def _to_vectors(models: Any) -> list[pb.WeightedVector]:
+    try:
+        names = [models] if isinstance(models, str) else models
+        weights = models if isinstance(models, Mapping) else {}
+        return [pb.WeightedVector(name=name, weight=weights.get(name)) for name in names]
+    except (TypeError, ValueError):
+        examples = "'siglip2' or {'siglip2': 1, 'dinov2-small': 0.5}"
+        raise invalid_argument(f"model= must be like {examples}, not {models!r:.60}") from None
 
 
 def _fields(what: str, value: Any) -> Mapping[str, Any]:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
 from omma._folders import UNSUPPORTED, extension, list_folder
-from omma._pictures import Picture
+from omma._pictures import Picture, embeddings_in
 from omma._values import is_missing
 from omma.errors import invalid_argument, missing_file
 
@@ -37,7 +37,8 @@ Source: TypeAlias = str | os.PathLike[str] | Table | Iterable[_Entry]
 - a pandas DataFrame or a Hugging Face dataset.
 
 Dicts, tables and datasets need a column `picture`, `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
-the id; if it is missing, the id is the path or the row number. All other columns become attributes."""
+the id; if it is missing, the id is the path or the row number. All other columns become attributes, except for
+`embeddings` with dicts: see `Collection.put`."""
 
 _PICTURE_COLUMNS = ("picture", "image", "embedding", "path", "file", "filename")
 _TABLES = (".csv", ".tsv", ".json", ".jsonl", ".parquet", ".xlsx")
@@ -126,6 +127,8 @@ def _item(number: int, image_id: Any, picture: Any, attributes: Mapping[str, Any
 
 def _row_to_item(number: int, row: Mapping[Any, Any], picture_column: str | None = None) -> Item:
     column = picture_column or next((name for name in _PICTURE_COLUMNS if not is_missing(row.get(name))), None)
+    if column is None and embeddings_in(row):
+        return _item(number, row.get("id", number), None, {name: value for name, value in row.items() if name != "id"})
     if column is None:
         return Item(str(row.get("id", number)), None, error=f"no picture in the columns {', '.join(_PICTURE_COLUMNS)}")
     picture = row[column]
@@ -137,7 +140,7 @@ def _row_to_item(number: int, row: Mapping[Any, Any], picture_column: str | None
 
 def _read_table(table: Any) -> Items:
     columns = [str(name) for name in table.columns]
-    if not set(columns) & set(_PICTURE_COLUMNS):
+    if not set(columns) & {*_PICTURE_COLUMNS, "embeddings"}:
         hint = (
             f"rename one of {', '.join(columns)}: table.rename(columns={{{columns[0]!r}: 'path'}})"
             if columns

@@ -15,6 +15,7 @@ from omma.errors import invalid_argument
 Value: TypeAlias = str | int | float | bool | datetime | list[str]
 """The value of an attribute. Times are in UTC."""
 
+MAX_DIMENSION = 8192
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _INTEGERS = range(-(2**63), 2**63)
 

@@ -52,6 +52,10 @@ _ADVICE = {
     "COLLECTION_DELETING": "wait until the old collection is gone, or choose another name",
     "COLLECTION_IN_USE": "switch its alias with db.set_alias(…), or delete it with db.delete_alias(…)",
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
+    "VECTOR_NOT_FOUND": "info().models lists the models of a collection, and add_model(…) adds one",
+    "VECTOR_IN_USE": "add another model and wait for it, or choose another default with update(default_model=…)",
+    "MODEL_NOT_READY": "the nodes are still loading the model; try again shortly",
+    "JOB_NOT_FOUND": "list all with db.jobs.list()",
     "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for pictures",
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
     "NO_ENCODER": "send embeddings, or start the nodes with a model that can encode this",
@@ -166,13 +170,20 @@ class InvalidArgumentError(OmmaError, ValueError):
 class NotFoundError(OmmaError, LookupError):
     """Something does not exist.
 
-    - `IMAGE_NOT_FOUND`, `COLLECTION_NOT_FOUND`, `ALIAS_NOT_FOUND`
+    - `IMAGE_NOT_FOUND`, `COLLECTION_NOT_FOUND`, `ALIAS_NOT_FOUND`, `JOB_NOT_FOUND`
+    - `VECTOR_NOT_FOUND`: the collection has no model of this name.
+    - `MODEL_NOT_FOUND`: the cluster has no model of this name, and this machine has none to hand to it.
     - `NOT_FOUND`: the image has no thumbnail.
     """
 
 
 class AlreadyExistsError(OmmaError):
-    """A collection with this name exists: `COLLECTION_EXISTS`."""
+    """The name is taken.
+
+    - `COLLECTION_EXISTS`
+    - `VECTOR_EXISTS`: the collection has another model of this name, or this model under another name.
+    - `MODEL_EXISTS`: the cluster has another model of this name.
+    """
 
 
 class PreconditionError(OmmaError):
@@ -183,6 +194,9 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `Collection.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
+    - `VECTOR_IN_USE`: the model is the default, and no other one is ready to take its place.
+    - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
+    - `JOB_ENDED`: the job is done or cancelled.
     """
 
 
@@ -204,6 +218,8 @@ class UnavailableError(OmmaError):
     - `PARTIAL_ANSWER`: some shard groups did not answer, and the search did not have `partial=True`.
     - `CLUSTER_FORMING`, `SHUTTING_DOWN`: the server is starting or stopping.
     - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
+    - `VECTORS_CHANGED`: the collection got another model during the write.
+    - `MODEL_NOT_READY`: no node has loaded the model yet.
     - `OUTCOME_UNKNOWN`: the write may have taken effect.
     """
 

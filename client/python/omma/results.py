@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeAlias, TypeVar, overload
 
+from omma._info import CollectionInfo, Job, Model, Node, Quantization, Status
 from omma._proto import api_pb2 as pb
 from omma._values import Value, attributes_from_proto, from_proto, to_datetime
 
@@ -31,6 +32,8 @@ __all__ = [
     "Hits",
     "Image",
     "Images",
+    "Job",
+    "Model",
     "Node",
     "Quantization",
     "Report",
@@ -44,14 +47,6 @@ EFFECTS: Mapping[int, Effect] = {
     pb.PUT_EFFECT_CREATED: "created",
     pb.PUT_EFFECT_REPLACED: "replaced",
     pb.PUT_EFFECT_UNCHANGED: "unchanged",
-}
-
-Quantization: TypeAlias = Literal["i16", "i8"]
-"""The precision of the embeddings in the search index. `i8` takes half as much memory as `i16`."""
-
-QUANTIZATIONS: Mapping[Quantization, pb.Quantization] = {
-    "i16": pb.QUANTIZATION_I16,
-    "i8": pb.QUANTIZATION_I8,
 }
 
 # Most pictures that a notebook displays for one result.
@@ -89,13 +84,18 @@ class Image:
     digest: bytes = field(repr=False)
     """BLAKE3-256 of the picture file; empty for embeddings."""
     embedding: Sequence[float] | None = field(default=None, repr=False)
-    """The embedding, if it was requested: as many floats as the vector space has dimensions, normalised to length 1."""
+    """The embedding of the model that the collection was created with, if it was requested: as many floats as its vector
+    space has dimensions, normalised to length 1."""
     thumbnail: bytes | None = field(default=None, repr=False)
     """The thumbnail, if it was requested and exists: a JPEG whose shorter side has at most 512 pixels."""
     created: datetime | None = field(default=None, repr=False)
     """When an image with this id was first stored. None if that was before Omma kept it."""
     etag: str = field(default="", repr=False)
     """Changes with the picture and the attributes. See `Collection.put_if`."""
+    embeddings: dict[str, Sequence[float]] = field(default_factory=dict, repr=False)
+    """The embeddings of the other models by their names, if `embedding` was requested."""
+    needs_picture: bool = field(default=False, repr=False)
+    """Whether a model has not seen the image, which has no thumbnail either: put its picture again."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute. Raises KeyError if the image does not have it."""
@@ -106,7 +106,9 @@ class Image:
         embedding = array("f", image.embedding.values) if image.HasField("embedding") else None
         attributes = attributes_from_proto(image.attributes)
         created = to_datetime(image.create_time) if image.HasField("create_time") else None
-        return Image(image.id, attributes, image.content_digest, embedding, image.thumbnail or None, created, image.etag)
+        others: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
+        digest, thumbnail = image.content_digest, image.thumbnail or None
+        return Image(image.id, attributes, digest, embedding, thumbnail, created, image.etag, others, image.needs_picture)
 
 
 _Record = TypeVar("_Record", bound=Hit | Image)
@@ -183,7 +185,7 @@ class Gallery(list[_Record]):
 
 def unknown_words_message(words: Iterable[str]) -> str:
     """Explains unexpected hits: a misspelled word is a common reason."""
-    advice = "`omma model get siglip2` fetches a model that understands whole sentences, in many languages"
+    advice = "`omma model get siglip2` fetches a model that understands whole sentences, and add_model('siglip2') adds it"
     return f"the model does not know these words, and ignored them: {', '.join(words)}. {advice}"
 
 
@@ -225,15 +227,21 @@ class Hits(Gallery[Hit]):
     """Whether all shard groups answered. Always True unless the search accepted partial answers."""
     seconds: float = 0.0
     """How long the server took, without the way to it."""
+    models: tuple[str, ...] = ()
+    """The models that were compared."""
+    unseen_count: int = 0
+    """Images that the search could not find, because the model has not seen them yet. For several, the highest number."""
 
     def _notes(self) -> list[str]:
         unknown = [unknown_words_message(self.unknown_words)] if self.unknown_words else []
-        return unknown + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
+        unseen = [f"the model has not seen {self.unseen_count:,} of the images yet"] if self.unseen_count else []
+        return unknown + unseen + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
 
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
         hits.unknown_words = tuple(response.unknown_words)
+        hits.models, hits.unseen_count = tuple(response.vectors), response.unseen_count
         hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9
         return hits
@@ -250,77 +258,6 @@ class Facet(list[tuple[Value, int]]):
         facet = Facet((from_proto(count.value), count.image_count) for count in counts.values)
         facet.truncated = counts.truncated
         return facet
-
-
-@dataclass(frozen=True)
-class CollectionInfo:
-    """The properties of a collection."""
-
-    name: str
-    images: int | None
-    """Number of images; None in the list of all collections."""
-    vector_space: str
-    """Name of the model that the embeddings come from."""
-    dimension: int
-    """Number of floats per embedding."""
-    created: datetime
-    thumbnails: bool
-    """Whether the collection keeps thumbnails."""
-    picture_url: str
-    """URL of the original pictures, in which `{id}` stands for the image id. May be empty."""
-    expiry_attribute: str
-    """Attribute with the time at which an image expires. Empty if images do not expire."""
-    quantization: Quantization | None
-    """The precision of the embeddings in the search index; None for the server's default."""
-
-    @staticmethod
-    def _from_proto(c: pb.Collection) -> CollectionInfo:
-        space, images = c.vector_space, c.image_count if c.HasField("image_count") else None
-        return CollectionInfo(
-            name=c.name,
-            images=images,
-            vector_space=space.id,
-            dimension=space.dimension,
-            created=to_datetime(c.create_time),
-            thumbnails=not c.without_thumbnails,
-            picture_url=c.picture_url,
-            expiry_attribute=c.expiry_attribute,
-            quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
-        )
-
-
-@dataclass(frozen=True)
-class Node:
-    """A node of the cluster."""
-
-    address: str
-    reachable: bool
-    version: str
-    model: str
-    device: str
-    """The device that runs the model, such as `cpu` or `cuda:0`."""
-
-
-@dataclass(frozen=True)
-class Status:
-    """The state of the cluster."""
-
-    version: str
-    vector_space: str
-    """Vector space of the model; empty if the nodes have different models, or none answered."""
-    dimension: int
-    """Number of floats per embedding."""
-    nodes: list[Node]
-    healthy: bool
-    """Whether all nodes are reachable, all groups have a leader, and all replicas agree."""
-
-    @staticmethod
-    def _from_proto(response: pb.GetClusterStatusResponse) -> Status:
-        nodes = [Node(n.address, n.reachable, n.version, n.encoder.model, n.encoder.device) for n in response.nodes]
-        groups_healthy = all(g.leader_node_id and g.agreement != pb.AGREEMENT_DIFFERENT for g in response.groups)
-        healthy = groups_healthy and all(node.reachable for node in nodes)
-        space = response.vector_space
-        return Status(response.version, space.id, space.dimension, nodes, healthy)
 
 
 @dataclass(frozen=True)

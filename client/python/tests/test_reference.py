@@ -14,7 +14,7 @@ HERE = Path(__file__).resolve().parents[1]
 # Only calls of administrators and nodes have these, which the package does not make.
 OTHERS = {
     *("ADDRESS_IN_USE", "BACKUP_EXPIRED", "MEMBERS_CHANGED", "NODE_IN_USE", "NODE_NOT_FOUND", "NODE_REMOVED"),
-    *("TOO_FEW_NODES", "WRONG_CLUSTER"),
+    *("MODEL_IN_USE", "TOO_FEW_NODES", "WRONG_CLUSTER"),
 }
 
 

@@ -13,8 +13,9 @@ from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._thumbnails import Thumbnails
 from omma._sync._connection import Connection
-from omma.errors import from_status, invalid_argument
-from omma.results import EFFECTS, Effect
+from omma._sync._jobs import Jobs
+from omma.errors import PreconditionError, from_status, invalid_argument
+from omma.results import EFFECTS, Effect, Job
 
 
 def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
@@ -31,13 +32,18 @@ class CollectionCalls:
         self._thumbnails = Thumbnails(connection.settings, name)
 
     def _put(self, image: pb.NewImage) -> Effect:
-        request = pb.PutImagesRequest(collection=self.name, images=[image], request_id=new_request_id())
+        return (self._put_many([image]))[0]
+
+    def _put_many(self, images: list[pb.NewImage]) -> list[Effect]:
+        request = pb.PutImagesRequest(collection=self.name, images=images, request_id=new_request_id())
         response = self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
         self._connection.session.record(response.session_token)
-        error = from_status(response.results[0].error)
-        if error:
-            raise error
-        return EFFECTS[response.results[0].effect]
+        for result in response.results:
+            if error := from_status(result.error):
+                if len(images) > 1:
+                    error.add_note(f"The image {result.id!r} failed.")
+                raise error
+        return [EFFECTS[result.effect] for result in response.results]
 
     def _check_exists(self, attribute: str) -> None:
         exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))
@@ -55,19 +61,16 @@ class CollectionCalls:
         if matching and matching == (self._count(None)).image_count:
             message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
             raise invalid_argument(f"{message}, or delete the collection")
-        deleted = 0
         request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
-        while True:
-            response = self._connection.call(
-                "ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse
-            )
-            self._connection.session.record(response.session_token)
-            deleted += response.deleted_count
-            if not response.remaining_count:
-                return deleted
-            # All images that had an attribute of the filter may be gone by now.
-            request.allow_unknown_attributes = True
-            request.collection_uid, request.request_id = response.collection_uid, ""
+        response = self._connection.call("ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse)
+        self._connection.session.record(response.job.session_token)
+        job = Job._from_proto(response.job)
+        if job.state != "done":
+            job = Jobs(self._connection).wait(job)
+        if job.state != "done":
+            message = f"the deletion was cancelled after {job.done:,} images"
+            raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="delete again to go on")
+        return job.done
 
     def _read_options(self) -> dict[str, Any]:
         """The consistency fields that all read requests have."""

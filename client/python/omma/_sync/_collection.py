@@ -12,12 +12,13 @@ from omma import _filters, _ingest, _queries
 from omma._filters import Where
 from omma._pictures import Picture, new_image
 from omma._proto import api_pb2 as pb
-from omma._queries import Order, Part, Query
+from omma._queries import Models, Order, Part, Query
 from omma._settings import new_request_id
 from omma._sources import Source
 from omma._values import check_ids, check_number, check_text
 from omma._sync._batches import answers
-from omma._sync._calls import CollectionCalls, warn_about_unknown
+from omma._sync._calls import warn_about_unknown
+from omma._sync._models import CollectionModels
 from omma.errors import NotFoundError, invalid_argument
 from omma.results import CollectionInfo, Effect, Facet, Hits, Image, Images, Report, unknown_words_message
 
@@ -26,13 +27,15 @@ _PAGE_SIZE = 250
 _MAX_DELETED_IDS = _MAX_PAGE_SIZE = 1000
 
 
-class Collection(CollectionCalls):
+class Collection(CollectionModels):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
     width, 3). A list or a one-dimensional array of floats is an embedding.
 
     `where` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See `Where`.
+
+    `CollectionModels` has the methods that add and drop models.
     """
 
     def __repr__(self) -> str:
@@ -44,22 +47,29 @@ class Collection(CollectionCalls):
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
-    def update(self, *, expiry_attribute: str | None = None, picture_url: str | None = None) -> CollectionInfo:
+    def update(
+        self, *, expiry_attribute: str | None = None, picture_url: str | None = None, default_model: str | None = None
+    ) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
-        removes it.
+        removes it. `default_model` is the one that searches use unless they name others.
         """
-        request = pb.UpdateCollectionRequest(name=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url)
+        request = pb.UpdateCollectionRequest(
+            name=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url, default_vector=default_model
+        )
         request.request_id = new_request_id()
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
-    def put(self, id: str, picture: Picture, attributes: Mapping[str, Any] | None = None, /, **more: Any) -> Effect:
+    def put(
+        self, id: str, picture: Picture | None, attributes: Mapping[str, Any] | None = None, /, **more: Any
+    ) -> Effect:
         """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
         searches find it.
 
         - `id`: 1 to 256 bytes of UTF-8 without control characters.
         - `attributes`: up to 64 texts, numbers, booleans, times, or lists of texts, as a dict or as keyword arguments. Times
           without a time zone are in UTC. None is skipped.
+        - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
 
         Returns `created`, `replaced` or `unchanged`. Raises InvalidArgumentError if the picture cannot be decoded.
         """
@@ -67,7 +77,13 @@ class Collection(CollectionCalls):
         return self._put(new_image(id, picture, attributes, more))
 
     def put_if(
-        self, stored: Image | None, id: str, picture: Picture, attributes: Mapping[str, Any] | None = None, /, **more: Any
+        self,
+        stored: Image | None,
+        id: str,
+        picture: Picture | None,
+        attributes: Mapping[str, Any] | None = None,
+        /,
+        **more: Any,
     ) -> Effect:
         """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
         none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
@@ -101,7 +117,8 @@ class Collection(CollectionCalls):
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
 
         Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
-        continues after the server restarts. Run it again at any time: images that are already stored are skipped.
+        continues after the server restarts. Run it again at any time: images that are already stored are skipped, unless a
+        new model needs their pictures.
 
         Raises errors that concern all images, such as a full disk.
         """
@@ -133,6 +150,7 @@ class Collection(CollectionCalls):
         more: Iterable[str] = (),
         less: Iterable[str] = (),
         parts: Iterable[Part | Mapping[str, Any]] = (),
+        model: Models | None = None,
         k: int = 10,
         where: Where | None = None,
         min_score: float | None = None,
@@ -155,6 +173,8 @@ class Collection(CollectionCalls):
 
         Options:
 
+        - `model`: such as `"siglip2"`, or `{"siglip2": 1, "dinov2-small": 0.5}` for one ranking by several. Default: the
+          collection's default model; for words one that takes words; for an embedding the one it was created with.
         - `k`: 1 to 1000.
         - `where`: a filter. See `Collection`.
         - `min_score`: the lowest score to return, from -1 to 1.
@@ -168,7 +188,7 @@ class Collection(CollectionCalls):
         support text, or is not calibrated for `min_relevance`.
         """
         target = {"picture": picture, "like": like, "text": text, "embedding": embedding, "more": more, "less": less}
-        options = {"parts": parts, "k": k, "where": where, "accuracy": accuracy}
+        options = {"parts": parts, "model": model, "k": k, "where": where, "accuracy": accuracy}
         least = {"min_score": min_score, "min_relevance": min_relevance}
         grouping = {"group_by": group_by, "group_size": group_size}
         # Reading and encoding a picture would hold up other tasks.
@@ -188,6 +208,7 @@ class Collection(CollectionCalls):
         self,
         queries: Iterable[Query | Mapping[str, Any]],
         *,
+        model: Models | None = None,
         k: int = 10,
         where: Where | None = None,
         min_score: float | None = None,
@@ -199,7 +220,7 @@ class Collection(CollectionCalls):
 
         A query can have all options of `search`. Those that are passed here apply to queries without their own.
         """
-        defaults = {"k": k, "where": where, "min_score": min_score, "min_relevance": min_relevance}
+        defaults = {"model": model, "k": k, "where": where, "min_score": min_score, "min_relevance": min_relevance}
         all_queries = (_queries.create_query(query, defaults) for query in queries)
         options = {"allow_partial": partial, "include_attributes": True, **self._read_options()}
         request = pb.BatchSearchRequest(collection=self.name, **options)

@@ -12,5 +12,6 @@ in a separate thread.
 
 from omma.aio._client import Client, connect, local
 from omma.aio._collection import Collection
+from omma.aio._jobs import Jobs
 
-__all__ = ["Client", "Collection", "connect", "local"]
+__all__ = ["Client", "Collection", "Jobs", "connect", "local"]

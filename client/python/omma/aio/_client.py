@@ -9,14 +9,17 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from omma._info import QUANTIZATIONS
 from omma._proto import api_pb2 as pb
 from omma._server import Server
 from omma._session import Session
 from omma._settings import Consistency, Settings, new_request_id
 from omma._starting import starting
-from omma._values import check_number, check_text
+from omma._values import MAX_DIMENSION, check_number, check_text
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
+from omma.aio._jobs import Jobs
+from omma.aio._models import provide
 from omma.errors import (
     CONNECTION_FAILED,
     AccessError,
@@ -25,12 +28,10 @@ from omma.errors import (
     UnavailableError,
     invalid_argument,
 )
-from omma.results import QUANTIZATIONS, CollectionInfo, Quantization, Status
+from omma.results import CollectionInfo, Quantization, Status
 
 if TYPE_CHECKING:
     from typing import Self
-
-_MAX_DIMENSION = 8192
 
 
 def connect(
@@ -113,6 +114,11 @@ class Client:
         """URL of the web page and the REST API of a server that `local` started; None for other servers."""
         return self._server.http_url if self._server else None
 
+    @property
+    def jobs(self) -> Jobs:
+        """The long work of the cluster."""
+        return Jobs(self._connection)
+
     async def _check(self) -> None:
         """Raises an error if the server cannot be reached, or rejects the API key."""
         request = pb.ListCollectionsRequest(page_size=1)
@@ -135,6 +141,7 @@ class Client:
         name: str,
         *,
         create: bool = False,
+        models: Sequence[str | os.PathLike[str]] = (),
         dimension: int | None = None,
         vector_space: str | None = None,
         thumbnails: bool = True,
@@ -146,6 +153,8 @@ class Client:
 
         - `name`: 1 to 64 of a-z, 0-9, `-` and `_`.
         - `create`: create the collection if it does not exist. The following options only apply to new collections.
+        - `models`: up to 8, as `CollectionModels.add_model` takes them. The first is the default. Without them, the
+          collection has the model that the server was started with.
         - `dimension`: for your own embeddings: their number of floats, 1 to 8192. Default: a collection for pictures.
         - `vector_space`: a name for the model of your own embeddings.
         - `thumbnails`: whether to keep a thumbnail of each picture, about 14 KB.
@@ -159,8 +168,12 @@ class Client:
         """
         if quantization not in (None, *QUANTIZATIONS):
             raise invalid_argument(f"quantization must be one of {', '.join(QUANTIZATIONS)}, not {quantization!r}")
+        if isinstance(models, (str, os.PathLike)):
+            raise invalid_argument(f"models= must be a list: [{models!r}]")
+        if dimension is not None and models:
+            raise invalid_argument("pass either models= or dimension=; add_own_model(…) adds your own later")
         if dimension is not None:
-            check_number("dimension", dimension, _MAX_DIMENSION)
+            check_number("dimension", dimension, MAX_DIMENSION)
         collection = Collection(self._connection, check_text("the name", name))
         if not create:
             return collection
@@ -171,6 +184,7 @@ class Client:
             request = pb.CreateCollectionRequest(
                 name=name,
                 vector_space=space,
+                vectors=[pb.NewVector(model=await provide(self._connection, model, None)) for model in models],
                 request_id=new_request_id(),
                 without_thumbnails=not thumbnails,
                 picture_url=picture_url,
@@ -183,7 +197,7 @@ class Client:
             except AlreadyExistsError:
                 # Another client created it in the meantime.
                 info = await collection.info()
-        if dimension not in (None, info.dimension):
+        if dimension not in (None, *(model.dimension for model in info.models.values())):
             raise invalid_argument(f"the collection {name} exists with dimension {info.dimension}, not {dimension}")
         return collection
 

@@ -1,0 +1,194 @@
+"""Describes collections, jobs and the cluster. `omma.results` has these classes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Literal, TypeAlias
+
+from omma._proto import api_pb2 as pb
+from omma._values import to_datetime
+
+Quantization: TypeAlias = Literal["i16", "i8"]
+"""The precision of the embeddings in the search index. `i8` takes half as much memory as `i16`."""
+
+QUANTIZATIONS: Mapping[Quantization, pb.Quantization] = {
+    "i16": pb.QUANTIZATION_I16,
+    "i8": pb.QUANTIZATION_I8,
+}
+
+
+@dataclass(frozen=True)
+class Model:
+    """One of the models of a collection. Each has its own embeddings of the images: a named vector."""
+
+    name: str
+    vector_space: str
+    dimension: int
+    """Number of floats per embedding."""
+    supplied: bool
+    """Whether you run the model yourself, and send its embeddings."""
+    ready: bool
+    """False while images from before it was added may lack their embeddings."""
+    background: bool
+    """Whether writes do not wait for it."""
+    images: int | None
+    """Number of images that it has seen. Present with `CollectionInfo.images`."""
+
+    @staticmethod
+    def _from_proto(v: pb.NamedVector) -> Model:
+        space, images = v.vector_space, v.image_count if v.HasField("image_count") else None
+        return Model(v.name, space.id, space.dimension, not v.model, v.state == pb.VECTOR_STATE_READY, v.background, images)
+
+
+@dataclass(frozen=True)
+class CollectionInfo:
+    """The properties of a collection."""
+
+    name: str
+    images: int | None
+    """Number of images; None in the list of all collections."""
+    vector_space: str
+    """That of the default model."""
+    dimension: int
+    """Number of floats per embedding of the default model."""
+    models: dict[str, Model]
+    """By their names, the oldest first."""
+    default_model: str
+    """The model that searches use unless they name others."""
+    created: datetime
+    thumbnails: bool
+    """Whether the collection keeps thumbnails."""
+    picture_url: str
+    """URL of the original pictures, in which `{id}` stands for the image id. May be empty."""
+    expiry_attribute: str
+    """Attribute with the time at which an image expires. Empty if images do not expire."""
+    quantization: Quantization | None
+    """The precision of the embeddings in the search index; None for the server's default."""
+
+    @staticmethod
+    def _from_proto(c: pb.Collection) -> CollectionInfo:
+        space, images = c.vector_space, c.image_count if c.HasField("image_count") else None
+        return CollectionInfo(
+            name=c.name,
+            images=images,
+            vector_space=space.id,
+            dimension=space.dimension,
+            models={vector.name: Model._from_proto(vector) for vector in c.vectors},
+            default_model=c.default_vector,
+            created=to_datetime(c.create_time),
+            thumbnails=not c.without_thumbnails,
+            picture_url=c.picture_url,
+            expiry_attribute=c.expiry_attribute,
+            quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
+        )
+
+
+@dataclass(frozen=True)
+class Node:
+    """A node of the cluster."""
+
+    address: str
+    reachable: bool
+    version: str
+    model: str
+    """The model that it was started with."""
+    device: str
+    """The device that runs the model, such as `cpu` or `cuda:0`."""
+    models: list[str]
+    """All models that it has loaded."""
+
+    @staticmethod
+    def _from_proto(n: pb.NodeStatus) -> Node:
+        models = [model.name for model in n.models if model.loaded]
+        return Node(n.address, n.reachable, n.version, n.encoder.model, n.encoder.device, models)
+
+
+@dataclass(frozen=True)
+class Status:
+    """The state of the cluster."""
+
+    version: str
+    vector_space: str
+    """Vector space of the model; empty if the nodes have different models, or none answered."""
+    dimension: int
+    """Number of floats per embedding."""
+    nodes: list[Node]
+    healthy: bool
+    """Whether all nodes are reachable, all groups have a leader, and all replicas agree."""
+
+    @staticmethod
+    def _from_proto(response: pb.GetClusterStatusResponse) -> Status:
+        nodes = [Node._from_proto(node) for node in response.nodes]
+        groups_healthy = all(g.leader_node_id and g.agreement != pb.AGREEMENT_DIFFERENT for g in response.groups)
+        healthy = groups_healthy and all(node.reachable for node in nodes)
+        space = response.vector_space
+        return Status(response.version, space.id, space.dimension, nodes, healthy)
+
+
+@dataclass(frozen=True)
+class Job:
+    """Long work of the cluster on the images of a collection, as it stood when it was read. See `Jobs`."""
+
+    id: int
+    collection: str
+    kind: str
+    """`fill_vector` computes the embeddings of a model from the thumbnails; `delete_matching` deletes by filter."""
+    model: str
+    """The model that the job is for; empty for deletions."""
+    state: str
+    """`running`, `paused`, `waiting`, `done` or `cancelled`. A waiting job has done all that it can for now, and goes on by
+    itself: it waits for the pictures of skipped images, or follows the writes for a model in the background."""
+    done: int
+    """Images that the job has dealt with. May be too low if a node has failed meanwhile."""
+    remaining: int
+    """Approximate number of images that it has yet to deal with."""
+    skipped: int
+    """Images without a usable thumbnail. `ingest` or `put` their pictures again."""
+    rate: float
+    """Recent images per second; 0 unless the job is running."""
+    time_left: timedelta | None
+    """None if there is no estimate."""
+    problem: str
+    """Why the latest step failed, if it did. The job tries again."""
+    created: datetime
+    ended: datetime | None
+
+    @property
+    def progress(self) -> float:
+        """The share of the images that the job has dealt with, from 0 to 1."""
+        total = self.done + self.remaining + self.skipped
+        return self.done / total if total and self.state != "done" else float(self.state in ("done", "waiting"))
+
+    def __repr__(self) -> str:
+        what = f"{self.model} for {self.collection}" if self.model else f"deletion in {self.collection}"
+        facts = [
+            self.state,
+            f"{self.done:,} of {self.done + self.remaining + self.skipped:,} images",
+            f"{self.rate:.0f}/s" if self.rate else "",
+            f"{timedelta(seconds=round(self.time_left.total_seconds()))} left" if self.time_left else "",
+            f"{self.skipped:,} skipped" if self.skipped else "",
+            self.problem,
+        ]
+        return f"job {self.id}, {what}: {', '.join(filter(None, facts))}"
+
+    @staticmethod
+    def _from_proto(job: pb.Job) -> Job:
+        kinds = {number: name.removeprefix("JOB_KIND_").lower() for name, number in pb.JobKind.items()}
+        states = {number: name.removeprefix("JOB_STATE_").lower() for name, number in pb.JobState.items()}
+        return Job(
+            id=job.job_id,
+            collection=job.collection,
+            kind=kinds.get(job.kind, "unspecified"),
+            model=job.vector,
+            state=states.get(job.state, "unspecified"),
+            done=job.done_count,
+            remaining=job.remaining_count,
+            skipped=job.skipped_count,
+            rate=job.images_per_second,
+            time_left=job.time_left.ToTimedelta() if job.HasField("time_left") else None,
+            problem=job.problem,
+            created=to_datetime(job.create_time),
+            ended=to_datetime(job.end_time) if job.HasField("end_time") else None,
+        )

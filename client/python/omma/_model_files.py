@@ -1,0 +1,91 @@
+"""Finds the files of a model on this machine, by the rules of the command `omma`."""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+
+from blake3 import blake3
+
+from omma._proto import api_pb2 as pb
+from omma.errors import NotFoundError, invalid_argument
+
+BUILT_IN = ("efficientnet-lite0", "efficientnet-lite0-512")
+# Short names, and their repositories on the hub.
+RECOMMENDED = {
+    "siglip2": "google/siglip2-base-patch16-224",
+    "clip-b32": "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
+    "dinov2-small": "facebook/dinov2-small",
+}
+PART_BYTES = 4 << 20
+_MAX_FILES = 64
+# Weights for other frameworks, which repositories have beside those that Omma reads.
+_NOT_NEEDED = re.compile(r".*\.(ckpt|h5|md|msgpack|ot|pt|pth)|.*pytorch_model.*")
+_REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*/[A-Za-z0-9][\w.-]*", re.ASCII)
+
+
+def name_in_cluster(model: str | os.PathLike[str]) -> str:
+    """Returns the name by which a cluster knows a model, from that of its folder or repository."""
+    last = Path(os.path.abspath(model)).name  # noqa: PTH100
+    for name, repository in RECOMMENDED.items():
+        if last == Path(repository).name:
+            return name
+    return re.sub(r"[^A-Za-z0-9_]", "-", re.sub(r"^[^A-Za-z0-9]+", "", last)).lower()[:64] or "model"
+
+
+def own_folder(model: str | os.PathLike[str]) -> Path | None:
+    """Returns the folder, if `model` is the path of one."""
+    path = Path(model).expanduser()
+    return path if model not in BUILT_IN and path.is_dir() else None
+
+
+def fetched_folder(model: str | os.PathLike[str]) -> Path:
+    """Returns the folder into which `omma model get` has fetched a model. Raises NotFoundError if it has not."""
+    repository = RECOMMENDED.get(str(model), str(model))
+    advice = f"pass a model's folder, OWNER/NAME on the hub, or one of {', '.join([*RECOMMENDED, *BUILT_IN])}"
+    if isinstance(model, str) and _REPOSITORY.fullmatch(repository):
+        folder = _cache() / "models" / repository
+        # The command writes this file when all others are complete.
+        if (folder / "omma-model.json").is_file():
+            return folder
+        advice = f"fetch it with the command `omma model get {model}`, then try again"
+    message = f"neither the cluster nor this machine has the model {model}"
+    raise NotFoundError(message, code="NOT_FOUND", reason="MODEL_NOT_FOUND", advice=advice)
+
+
+def _cache() -> Path:
+    shared = Path(os.environ.get("XDG_CACHE_HOME", ""))
+    return Path(os.environ.get("OMMA_CACHE") or (shared if shared.is_absolute() else Path.home() / ".cache") / "omma")
+
+
+def describe(folder: Path) -> list[pb.ModelFile]:
+    """Returns a model's files with their digests, ordered by path. Raises InvalidArgumentError if it cannot be one."""
+    paths: list[Path] = []
+    for within, folders, names in os.walk(folder):
+        folders[:] = [name for name in folders if not name.startswith(".")]
+        needed = (Path(within, name) for name in names if not name.startswith(".") and not _NOT_NEEDED.fullmatch(name))
+        paths += [path for path in needed if path.is_file()]
+        if len(paths) > _MAX_FILES:
+            raise invalid_argument(f"{folder} has more than {_MAX_FILES} files; pass a folder that has only the model")
+    if not any(path.suffix in (".onnx", ".safetensors") for path in paths):
+        raise invalid_argument(f"{folder} is no model: it has no file that ends with .safetensors or .onnx")
+    return sorted((_describe_file(folder, path.relative_to(folder).as_posix()) for path in paths), key=lambda f: f.path)
+
+
+def _describe_file(folder: Path, path: str) -> pb.ModelFile:
+    hasher, size = blake3(), 0
+    while part := read_part(folder / path, size):
+        hasher.update(part)
+        size += len(part)
+    return pb.ModelFile(path=path, size_bytes=size, digest=hasher.digest())
+
+
+def read_part(path: Path, offset: int) -> bytes:
+    """Returns as much of a file as one call may upload; nothing at its end."""
+    try:
+        with path.open("rb") as file:
+            file.seek(offset)
+            return file.read(PART_BYTES)
+    except OSError as error:
+        raise invalid_argument(f"cannot read {path}: {error.strerror}", reason="FILE_NOT_READABLE") from None

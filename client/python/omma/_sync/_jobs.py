@@ -1,0 +1,79 @@
+# Generated from omma/aio/_jobs.py by `generate`. Do not edit.
+"""Shows and controls the long work of the cluster."""
+
+from __future__ import annotations
+
+import builtins
+import time
+
+from omma._progress import ProgressLine
+from omma._proto import api_pb2 as pb
+from omma._settings import Backoff, new_request_id
+from omma._sync._connection import Connection
+from omma.errors import DeadlineError, invalid_argument
+from omma.results import Job
+
+
+class Jobs:
+    """The jobs of a cluster: `Client.jobs`. `add_model` and `delete(where=…)` start them. A job runs at a lower priority
+    than requests, and goes on after any failure, whether or not a program waits for it.
+
+    The methods take a `Job` or its id. They raise NotFoundError if the job does not exist, or ended long ago.
+    """
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+
+    def list(self, collection: str = "") -> builtins.list[Job]:
+        """Returns the jobs that have not ended and the latest 100 that have, the newest first: all, or a collection's."""
+        request = pb.ListJobsRequest(collection=collection)
+        response = self._connection.call("JobService/ListJobs", request, pb.ListJobsResponse)
+        return [Job._from_proto(job) for job in response.jobs]
+
+    def get(self, job: Job | int) -> Job:
+        """Returns a job as it stands now."""
+        response = self._connection.call("JobService/GetJob", pb.GetJobRequest(job_id=_id(job)), pb.GetJobResponse)
+        self._connection.session.record(response.job.session_token)
+        return Job._from_proto(response.job)
+
+    def wait(self, job: Job | int, *, timeout: float | None = None, progress: bool | None = None) -> Job:
+        """Waits until a job is done, cancelled, or has done all that it can for now. Returns it: see `Job.state`. A paused
+        job is waited for, too.
+
+        - `timeout`: seconds after which DeadlineError is raised. The job goes on.
+        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
+        """
+        line, backoff, started = ProgressLine(progress), Backoff(0.05, 1), time.monotonic()
+        try:
+            while (now := self.get(job)).state in ("running", "paused"):
+                if timeout is not None and time.monotonic() - started >= timeout:
+                    advice = f"it goes on; wait again with db.jobs.wait({now.id})"
+                    raise DeadlineError(f"after {timeout:g} s, {now}", code="DEADLINE_EXCEEDED", advice=advice)
+                line.show(repr(now))
+                self._connection.pause(backoff.next_delay())
+            return now
+        finally:
+            line.clear()
+
+    def pause(self, job: Job | int) -> Job:
+        """Pauses a job, within about two seconds. Raises PreconditionError if it has ended."""
+        request = pb.PauseJobRequest(job_id=_id(job), request_id=new_request_id())
+        return Job._from_proto((self._connection.call("JobService/PauseJob", request, pb.PauseJobResponse)).job)
+
+    def resume(self, job: Job | int) -> Job:
+        """Resumes a job where it was paused. Raises PreconditionError if it has ended."""
+        request = pb.ResumeJobRequest(job_id=_id(job), request_id=new_request_id())
+        return Job._from_proto((self._connection.call("JobService/ResumeJob", request, pb.ResumeJobResponse)).job)
+
+    def cancel(self, job: Job | int) -> Job:
+        """Ends a job for good. What it has done stays done, and `add_model` goes on from there."""
+        request = pb.CancelJobRequest(job_id=_id(job), request_id=new_request_id())
+        return Job._from_proto((self._connection.call("JobService/CancelJob", request, pb.CancelJobResponse)).job)
+
+
+def _id(job: Job | int) -> int:
+    if isinstance(job, Job):
+        return job.id
+    if not isinstance(job, int) or not 0 < job < 2**64:
+        raise invalid_argument(f"pass a job or its id, not {job!r:.60}")
+    return job

@@ -1,0 +1,151 @@
+"""Hands models to the cluster, and adds them to collections."""
+
+from __future__ import annotations
+
+import os
+import time
+import warnings
+from asyncio import to_thread
+from collections.abc import Iterable, Mapping
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from omma import _model_files
+from omma._pictures import new_image
+from omma._progress import ProgressLine
+from omma._proto import api_pb2 as pb
+from omma._settings import Backoff, new_request_id
+from omma._values import MAX_DIMENSION, check_number, check_text
+from omma.aio._calls import CollectionCalls
+from omma.aio._connection import Connection
+from omma.aio._jobs import Jobs
+from omma.errors import AlreadyExistsError, DeadlineError, UnavailableError, invalid_argument
+from omma.results import CollectionInfo, Job
+
+# Seconds that the nodes may take to get and load a model.
+_MAX_LOADING = 3600
+# How often the upload of a file may fail to advance.
+_MAX_SETBACKS = 10
+_MAX_PUT_IMAGES = 256
+
+
+class CollectionModels(CollectionCalls):
+    """The methods of a `Collection` that concern its models. It has up to 8: `CollectionInfo.models` lists them."""
+
+    async def add_model(
+        self, model: str | os.PathLike[str], *, background: bool = False, wait: bool = True, progress: bool | None = None
+    ) -> Job:
+        """Adds a model while the collection answers. A job computes its embeddings from the thumbnails. Once the model has
+        seen every image, it is the default of searches. Call this again to go on after the job was cancelled.
+
+        - `model`: the name of one of the cluster's models, of a built-in one, or of one that the command `omma model get`
+          has fetched, such as `siglip2`; or a model's folder. Only an admin of the cluster may hand it a new model.
+        - `background`: writes do not wait for this model. The job follows them, and `Hits.unseen_count` says how far.
+        - `wait`: whether to wait for the job, as `Jobs.wait` does.
+        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
+
+        Returns the job. Warns of images that have no thumbnail: `ingest` sends their pictures again. Raises NotFoundError if
+        there is no such model, and PreconditionError if the nodes cannot run it.
+        """
+        # A misspelled collection should not cost an upload.
+        lookup = pb.GetCollectionRequest(name=self.name)
+        await self._connection.call("CollectionService/GetCollection", lookup, pb.GetCollectionResponse)
+        vector = pb.NewVector(model=await provide(self._connection, model, progress), background=background)
+        job_id, jobs = (await self._add_vector(vector)).job_id, Jobs(self._connection)
+        job = await (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
+        if wait and job.skipped:
+            advice = "ingest their pictures again; the job then goes on by itself"
+            warnings.warn(f"{job.model} has not seen {job.skipped:,} images without thumbnails: {advice}", stacklevel=2)
+        return job
+
+    async def add_own_model(self, name: str, dimension: int) -> CollectionInfo:
+        """Adds a model that you run yourself. Send its embeddings with `amend` and `put`.
+
+        - `name`: as that of a collection.
+        - `dimension`: the number of floats of its embeddings, 1 to 8192.
+        """
+        space = pb.VectorSpace(id=f"custom-{name}", dimension=check_number("dimension", dimension, MAX_DIMENSION))
+        response = await self._add_vector(pb.NewVector(name=check_text("the name", name), vector_space=space))
+        return CollectionInfo._from_proto(response.collection)
+
+    async def _add_vector(self, vector: pb.NewVector) -> pb.AddVectorResponse:
+        request = pb.AddVectorRequest(collection=self.name, vector=vector, request_id=new_request_id())
+        return await self._connection.call("CollectionService/AddVector", request, pb.AddVectorResponse)
+
+    async def drop_model(self, name: str) -> CollectionInfo:
+        """Drops a model with its embeddings, which frees disk and memory. `name` is a key of `CollectionInfo.models`. Raises
+        PreconditionError if it is the default, and no other model is ready to take its place.
+        """
+        request = pb.DropVectorRequest(collection=self.name, vector=check_text("the name", name))
+        request.request_id = new_request_id()
+        response = await self._connection.call("CollectionService/DropVector", request, pb.DropVectorResponse)
+        return CollectionInfo._from_proto(response.collection)
+
+    async def amend(self, model: str, embeddings: Mapping[str, Any] | Iterable[tuple[str, Any]]) -> None:
+        """Gives stored images the embeddings of a model that you run yourself, and leaves all else of them as it is.
+
+        - `embeddings`: a dict from ids to embeddings, or any number of such pairs.
+
+        Raises the first error, such as NotFoundError for an id; other images may have got their embeddings by then.
+        """
+        pairs = iter(embeddings.items() if isinstance(embeddings, Mapping) else embeddings)
+        while batch := [*islice(pairs, _MAX_PUT_IMAGES)]:
+            images = [new_image(id, None, {"embeddings": {model: values}}) for id, values in batch]
+            for image in images:
+                image.amend = True
+            await self._put_many(images)
+
+
+async def provide(connection: Connection, model: str | os.PathLike[str], progress: bool | None) -> str:
+    """Hands a model to the cluster, unless that has it. Returns its name there."""
+    if not model or not isinstance(model, (str, os.PathLike)):
+        raise invalid_argument(f"a model must be a name or a folder, not {model!r:.60}")
+    name, folder = _model_files.name_in_cluster(model), _model_files.own_folder(model)
+    listed = await connection.call("ModelService/ListModels", pb.ListModelsRequest(), pb.ListModelsResponse)
+    known = next((one for one in listed.models if one.name == name), None)
+    if known and not (folder and known.files):
+        return name
+    if not folder and model not in _model_files.BUILT_IN:
+        folder = _model_files.fetched_folder(model)
+    files = await to_thread(_model_files.describe, folder) if folder else []
+    if known:
+        if all(file in files for file in known.files):
+            return name
+        message, advice = f"the cluster has another model that is called {name}", "give the folder another name"
+        raise AlreadyExistsError(message, code="ALREADY_EXISTS", reason="MODEL_EXISTS", advice=advice)
+    line = ProgressLine(progress)
+    try:
+        for file in files:
+            await _upload(connection, Path(folder or "", file.path), file, line)
+        await _load(connection, pb.LoadModelRequest(name=name, files=files), line)
+    finally:
+        line.clear()
+    return name
+
+
+async def _upload(connection: Connection, path: Path, file: pb.ModelFile, line: ProgressLine) -> None:
+    """Sends what the cluster lacks of a file. The first call has no data, and asks where to begin."""
+    request, setbacks = pb.UploadModelFileRequest(digest=file.digest, size_bytes=file.size_bytes), 0
+    while setbacks <= _MAX_SETBACKS:
+        response = await connection.call("ModelService/UploadModelFile", request, pb.UploadModelFileResponse)
+        if response.received_bytes == file.size_bytes:
+            return
+        setbacks += response.received_bytes <= request.offset
+        request.offset = response.received_bytes
+        request.data = await to_thread(_model_files.read_part, path, request.offset)
+        line.show(f"uploading {file.path}: {request.offset / 1e6:,.0f} of {file.size_bytes / 1e6:,.0f} MB")
+    advice = "check that the file does not change, and that the nodes stay up; then try again"
+    raise UnavailableError(f"the upload of {path} does not advance", code="UNAVAILABLE", advice=advice)
+
+
+async def _load(connection: Connection, request: pb.LoadModelRequest, line: ProgressLine) -> None:
+    backoff, deadline = Backoff(0.05, 1), time.monotonic() + _MAX_LOADING
+    while time.monotonic() < deadline:
+        response = await connection.call("ModelService/LoadModel", request, pb.LoadModelResponse)
+        if response.HasField("model"):
+            return
+        line.show(f"{response.loaded_count} of {response.node_count} nodes have loaded {request.name}")
+        await connection.pause(backoff.next_delay())
+    message = f"the nodes have not loaded {request.name} within {_MAX_LOADING} s"
+    raise DeadlineError(message, code="DEADLINE_EXCEEDED", advice="see their logs, then try again")

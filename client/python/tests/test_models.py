@@ -1,0 +1,136 @@
+"""Tests several models in a collection, and jobs, with a real server and tiny models."""
+
+import asyncio
+import re
+import shutil
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import omma
+from omma import _model_files, errors
+from omma._proto import api_pb2 as pb
+from tests.drawing import draw, jpeg
+
+REPOSITORY = Path(__file__).resolve().parents[3]
+TINY = REPOSITORY / "shard/encoder/models/fixtures/publishers"
+BUILT_IN, COMPACT = _model_files.BUILT_IN
+
+
+def test_a_model_is_uploaded_filled_chosen_and_dropped(
+    db: omma.Client, photos: omma.Collection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The weights then take several calls.
+    monkeypatch.setattr(_model_files, "PART_BYTES", 30_000)
+    photos.ingest((number, draw(number)) for number in range(6))
+    job = photos.add_model(TINY / "dinov2")
+    assert (job.state, job.kind, job.model, job.done, job.progress) == ("done", "fill_vector", "dinov2", 6, 1)
+    assert db.jobs.list(photos.name) == [db.jobs.get(job.id)] and "dinov2" in db.status().nodes[0].models
+    info = photos.info()
+    assert [(m.name, m.ready, m.images) for m in info.models.values()] == [(BUILT_IN, True, 6), ("dinov2", True, 6)]
+    assert (info.default_model, photos.search(like="0").models) == ("dinov2", ("dinov2",))
+    assert photos.search(text="a zebra").models == (BUILT_IN,), "words go to a model that takes them"
+
+    def scores(model: omma.Models) -> dict[str, float]:
+        return {hit.id: hit.score for hit in photos.search(like="0", model=model)}
+
+    old, new = scores(BUILT_IN), scores("dinov2")
+    assert old != pytest.approx(new, abs=0.02)
+    assert scores({BUILT_IN: 100, "dinov2": 0.001}) == pytest.approx(old, abs=0.01)
+    assert photos.search_many([{"like": "0"}], model=[BUILT_IN, "dinov2"])[0].models == (BUILT_IN, "dinov2")
+    assert [*photos.get("0", embedding=True).embeddings] == ["dinov2"]
+    with pytest.raises(errors.PreconditionError, match="JOB_ENDED"):
+        db.jobs.pause(job)
+
+    # Another collection needs only the name.
+    other = db.collection("begins-with-two", create=True, models=["dinov2", BUILT_IN])
+    assert ([*other.info().models], other.info().default_model) == (["dinov2", BUILT_IN], "dinov2")
+    assert photos.update(default_model=BUILT_IN).default_model == BUILT_IN
+    assert photos.drop_model(BUILT_IN).default_model == "dinov2"
+    with pytest.raises(errors.NotFoundError, match="VECTOR_NOT_FOUND"):
+        photos.search(like="0", model=BUILT_IN)
+    with pytest.raises(errors.PreconditionError, match="VECTOR_IN_USE"):
+        photos.drop_model("dinov2")
+
+
+def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_path: Path) -> None:
+    photos = db.collection("no-thumbnails-new-model", create=True, thumbnails=False)
+    for number in range(3):
+        (tmp_path / f"{number}.jpg").write_bytes(jpeg(draw(number)))
+    photos.ingest(tmp_path)
+    with pytest.warns(UserWarning, match="has not seen 3 images without thumbnails"):
+        job = photos.add_model(COMPACT)
+    assert (job.state, job.skipped, photos.get("0.jpg").needs_picture) == ("waiting", 3, True)
+    assert photos.search(draw(0), model=COMPACT).unseen_count == 3
+    assert db.jobs.pause(job).state == "paused"
+    with pytest.raises(errors.DeadlineError, match=rf"paused.*db\.jobs\.wait\({job.id}\)"):
+        db.jobs.wait(job, timeout=0)
+    assert photos.ingest(tmp_path).unchanged == 3
+    hits = photos.search(draw(0), model=COMPACT)
+    assert (hits[0].id, hits.unseen_count, photos.get("0.jpg").needs_picture) == ("0.jpg", 0, False)
+    assert db.jobs.resume(job).state != "paused"
+
+
+def test_a_background_model_follows_the_writes_until_it_is_cancelled(db: omma.Client, photos: omma.Collection) -> None:
+    async def add() -> omma.Job:
+        async with omma.aio.connect(db.address) as other:
+            job = await (await other.collection(photos.name)).add_model(COMPACT, background=True, wait=False)
+            return await other.jobs.wait(job)
+
+    job = asyncio.run(add())
+    assert job.state == "waiting" and photos.info().models[COMPACT].background
+    assert db.jobs.cancel(job).state == db.jobs.wait(job).state == "cancelled"
+    photos.put("a", draw(1))
+    hits = photos.search(draw(1), model=COMPACT)
+    assert (hits, hits.unseen_count) == ([], 1) and "has not seen 1 of" in hits._repr_html_()
+
+
+def test_a_model_of_ones_own(photos: omma.Collection) -> None:
+    photos.put("a", draw(1), price=5)
+    assert photos.add_own_model("mine", 2).models["mine"].supplied
+    photos.amend("mine", {"a": np.array([1.0, 0.0])})
+    photos.put("b", draw(2), embeddings={"mine": [0, 1]})
+    photos.put("c", None, embeddings={"mine": [1, 1]})
+    rows = [{"id": "d", "embeddings": {"mine": [-1, 0]}}, {"id": "b", "picture": draw(2), "embeddings": {"mine": [-1, 1]}}]
+    assert not photos.ingest(rows).failed
+    hits = photos.search([1, 0], model="mine")
+    assert [(hit.id, round(hit.score, 1)) for hit in hits] == [("a", 1), ("c", 0.7), ("b", -0.7), ("d", -1)]
+    assert [hit.attributes for hit in hits] == [{"price": 5}, {}, {}, {}] and photos.thumbnail("a")
+    with pytest.raises(errors.NotFoundError, match="IMAGE_NOT_FOUND") as raised:
+        photos.amend("mine", [("a", [1, 0]), ("nobody", [1, 0])])
+    assert raised.value.__notes__ == ["The image 'nobody' failed."]
+
+
+def test_models_come_from_this_machine_only(
+    photos: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("OMMA_CACHE", str(tmp_path))
+    with pytest.raises(errors.NotFoundError, match=r"`omma model get someone/Tiny\.Clip`"):
+        photos.add_model("someone/Tiny.Clip")
+    with pytest.raises(errors.InvalidArgumentError, match="is no model"):
+        photos.add_model(tmp_path)
+    fetched = shutil.copytree(TINY / "clip", tmp_path / "models/someone/Tiny.Clip")
+    (fetched / "omma-model.json").write_text("{}")
+    assert photos.add_model("someone/Tiny.Clip").model == "tiny-clip"
+    with pytest.raises(errors.AlreadyExistsError, match="another name"):
+        photos.add_model(shutil.copytree(TINY / "siglip", tmp_path / "tiny-clip"))
+    damaged = shutil.copytree(TINY / "dinov2", tmp_path / "damaged")
+    (damaged / "model.safetensors").write_bytes(b"no weights")
+    with pytest.raises(errors.PreconditionError, match="UNUSABLE_MODEL"):
+        photos.add_model(damaged)
+
+
+def test_the_names_of_models_are_those_of_the_command() -> None:
+    source = (REPOSITORY / "common/src/models.rs").read_text()
+    assert dict(re.findall(r'name: "(.+)",\s+repository: "(.+)"', source)) == _model_files.RECOMMENDED
+    for given, name in [("x/google/siglip2-base-patch16-224/", "siglip2"), ("_My Model.v2", "my-model-v2"), ("/", "model")]:
+        assert _model_files.name_in_cluster(given) == name
+
+
+def test_a_job_says_how_far_it_is() -> None:
+    message = pb.Job(job_id=7, collection="photos", vector="siglip2", state=pb.JOB_STATE_RUNNING, images_per_second=12.4)
+    message.done_count, message.remaining_count, message.time_left.seconds = 1000, 3000, 242
+    job = omma.Job._from_proto(message)
+    assert repr(job) == "job 7, siglip2 for photos: running, 1,000 of 4,000 images, 12/s, 0:04:02 left"
+    assert job.progress == 0.25
