@@ -33,6 +33,8 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "query.js",
     "facets.js",
     "bar.js",
+    "jobs.js",
+    "models.js",
     "cluster.js",
     "panel.js",
     "viewer.js",
@@ -225,7 +227,7 @@ mod tests {
     #[test]
     fn the_page_stays_small() {
         let bytes: usize = FILES.iter().map(|(_, content)| content.len()).sum();
-        assert!(bytes < 105_000, "{bytes}");
+        assert!(bytes < 112_000, "{bytes}");
     }
 
     #[test]

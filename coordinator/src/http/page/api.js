@@ -29,6 +29,11 @@ class ApiError extends Error {
     return this.refused && /PICTURE/.test(this.reason);
   }
 
+  /** Whether the chosen models are gone, or cannot take the query. */
+  get aboutModel() {
+    return ['VECTOR_NOT_FOUND', 'VECTOR_SPACE_MISMATCH', 'NO_ENCODER'].includes(this.reason);
+  }
+
   /** Whether the filter is invalid. */
   get aboutFilter() {
     return this.fields.some(({ field }) => /(^|\.)filter/.test(field ?? '')) || /FILTER/.test(this.reason) || /\n *\^\s*$/.test(this.message);
@@ -101,6 +106,10 @@ export async function collections() {
 export const collection = (name, options) => json(at(name), options);
 export const cluster = (options) => json('v1/cluster', { ...options, cache: 'no-store' });
 export const moves = (options) => json('v1/cluster/moves', options);
+/** The jobs of a collection, or all without one. */
+export const jobs = async (name, options) => (await json(`v1/jobs${name ? `?collection=${coded(name)}` : ''}`, options)).jobs;
+/** `how`: pause, resume or cancel. */
+export const steer = (id, how) => json(`v1/jobs/${id}/${how}`, { method: 'POST' });
 /** Stored pictures, with their attributes and thumbnails. */
 export async function images(name, ids) {
   const ask = async (wanted, how) => (await json(at(name, `/get${how}`), posted({ ids: wanted, thumbnail: true }, { quiet: true }))).images;
@@ -127,13 +136,12 @@ const base64 = (blob) => new Promise((resolve, reject) => {
 const READ = { consistency: 'any', allow_partial: true };
 
 /** Searches. Each part is `{ picture: Blob }`, `{ like: id }` or `{ text }`, and may have a `weight`. */
-export async function search(name, parts, { signal, ...options }) {
+export async function search(name, parts, { signal, models, ...options }) {
   const [first, ...others] = parts;
-  if (first.picture && !others.length) {
-    return json(at(name, `/search?${new URLSearchParams({ ...READ, ...options })}`), { method: 'POST', body: asPicture(first.picture), signal });
-  }
+  const path = (more) => at(name, `/search?${new URLSearchParams([...Object.entries({ ...READ, ...more }), ...models.map((model) => ['vector', model])])}`);
+  if (first.picture && !others.length) return json(path(options), { method: 'POST', body: asPicture(first.picture), signal });
   if (first.picture) parts = [{ picture: await base64(first.picture) }, ...others];
-  return json(at(name, `/search?${new URLSearchParams(READ)}`), posted({ ...options, ...(others.length || first.weight ? { parts } : first) }, { signal }));
+  return json(path(), posted({ ...options, ...(others.length || first.weight ? { parts } : first) }, { signal }));
 }
 
 /** A page of the pictures, ordered by id: `{ images, next_page_token }`. */

@@ -1,9 +1,10 @@
 // The page's controller. It shows the state in the URL, and keeps earlier states for the Back button.
 import { collection as loadCollection, collections } from './api.js';
-import { fieldError, refuseWords, showBar, startBar } from './bar.js';
+import { fieldError, refuseWords, showBar, showPlace, startBar } from './bar.js';
 import { ClusterView } from './cluster.js';
 import { startKeys } from './dialogs.js';
 import { misspelt } from './facets.js';
+import { JobLine } from './jobs.js';
 import { latestSearch } from './latest_search.js';
 import { showEmpty, showInvitation, showQuery, showSum, tellError } from './panel.js';
 import { choosePicture, takePictures } from './picture_input.js';
@@ -29,9 +30,13 @@ const info = (name = current?.collection) => known.find((one) => one.name === na
 const wall = new Wall($('#hits'), panel, { open: (hit) => openHit(hit.id), act: (what, hit, tile) => act(what, hit.id, $('img', tile)) });
 const viewer = new Viewer($('#viewer'), { close: closeHit, step: stepHit, act: (what, id) => act(what, id, viewer.picture) });
 const cluster = new ClusterView($('#cluster'), $('#state'));
+const jobLine = new JobLine($('#job'), async (name) => {
+  await refresh(name);
+  if (name === current?.collection) showPlace(known, name);
+});
 
 function stateFrom(wanted) {
-  const state = { filter: '', under: '', query: null, text: '', marks: [], alike: false, ...wanted };
+  const state = { filter: '', under: '', query: null, text: '', marks: [], models: [], alike: false, ...wanted };
   state.alike &&= hasQuery(state);
   return state;
 }
@@ -43,8 +48,8 @@ function askAhead(state, signal) {
   return answer;
 }
 
-/** Searches, unless `ahead` has the answer, then shows the result. The page does not change before that. */
-async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', from = null, wait = 1000, ahead = null } = {}) {
+/** Searches, unless `ahead` has the answer, then shows the result, and `note`. The page does not change before that. */
+async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', from = null, wait = 1000, ahead = null, note = '' } = {}) {
   const next = stateFrom(wanted);
   const { collection, filter, query, text } = next;
   const mine = (turn += 1);
@@ -71,6 +76,12 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
   } catch (error) {
     if (mine !== turn || error.name === 'AbortError') return;
     if (!error.passing) loading = null;
+    if (error.reason === 'NOT_CALIBRATED' && next.alike) return await go({ ...next, alike: false }, { how, from });
+    if (error.aboutModel && next.models.length) {
+      await refresh(collection);
+      if (mine === turn) await go({ ...next, models: [] }, { how, from, note: error.message });
+      return;
+    }
     if (error.aboutPicture && query?.file && !text) {
       const refusal = `${query.name}: ${error.message}`;
       if (current && hasQuery(current)) refuse(refusal);
@@ -79,7 +90,7 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
     }
     if (collection !== current?.collection && hasQuery(next) && error.refused && !error.aboutFilter) await go({ collection, filter }, { how });
     else if (!current) render(stateFrom({ collection, filter, answer: { hits: [] } }));
-    if (text && error.refused && !error.aboutFilter) refuseWords(collection, text, error);
+    if (text && error.refused && !error.aboutFilter) refuseWords(info(collection), text, error);
     else tellProblem(error, () => mine === turn && go(next, { how, from, wait: Math.min(wait * 2, 15000) }), wait);
     return;
   } finally {
@@ -87,6 +98,7 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
   }
   if (mine !== turn) return;
   await travel(from?.isConnected ? from : null, () => render(next), () => $('li:last-child img', panel) ?? $('.picture img', panel));
+  if (note) tellError(note);
 }
 
 const historyOf = (state) => ({ key: state?.key, upload: Boolean(state?.query?.file) });
@@ -116,12 +128,13 @@ function render(state) {
   viewer.close();
   const focused = document.activeElement;
   showBar(known, state);
+  jobLine.follow(collection);
   const total = info()?.image_count;
   $('#file').multiple = Number(total ?? (known.length ? 1 : 0)) === 0;
   const title = text || (query && `Like ${query.like ?? query.name}`);
   document.title = title ? `${title} – Omma` : 'Omma';
   if ($('#file').multiple) showEmpty(panel, collection);
-  else if (hasQuery(state)) showQuery(panel, state, { changed: reframe, refine, clear: () => newSearch() });
+  else if (hasQuery(state)) showQuery(panel, state, info(), { changed: reframe, refine, clear: () => newSearch() });
   else showInvitation(panel, { collection, total, sampled: state.answer.hits.length > 0, filter, refusal: state.refusal });
   showHits(state, scroll);
   if (filter) misspelt(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
@@ -134,7 +147,7 @@ function showHits(state, scroll = null) {
   const hits = query ? answer.hits.filter(({ id }) => id !== query.like) : answer.hits;
   // Without a query or a calibration, it is not known which pictures match.
   const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance }) => relevance >= ALIKE).length;
-  if ($('#sum')) showSum(state, hits.length, end, info()?.image_count);
+  if ($('#sum')) showSum(state, hits.length, end, info());
   wall.show(hits, { collection, under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, end, scroll });
 }
 
@@ -159,10 +172,10 @@ function reframe(part) {
   writing = setTimeout(() => state === current && viewer.id === null && !readAddress().cluster && history.replaceState(history.state, '', addressOf(state)), 300);
 }
 
-/** Starts another search in the same collection, with the same filter. */
+/** Starts another search in the same collection, with the same filter and models. */
 function newSearch(wanted, options) {
-  const { collection, filter, under, alike } = latest();
-  return go({ collection, filter, under, alike, ...wanted }, options);
+  const { collection, filter, under, models, alike } = latest();
+  return go({ collection, filter, under, models, alike, ...wanted }, options);
 }
 /** Repeats the search with some changes. */
 const refine = (change, options) => go({ ...latest(), scroll: 0, ...change }, options);

@@ -2,8 +2,9 @@
 import { facetsOf, showFacets } from './facets.js';
 import { $, byTouch, el, plural, withCommands } from './ui.js';
 
-/** Collections whose model has refused a search by words. */
+/** Collections whose models have refused a search by words. One with other models may take them. */
 const wordless = new Set();
+const withModels = ({ name, vectors = [] } = {}) => `${name} ${vectors.map(({ id, state }) => id + state)}`;
 
 /** Shows an error below its field, `text` or `filter`. */
 export function fieldError(field, message = '') {
@@ -22,19 +23,20 @@ function fill(field, value) {
 }
 
 const invite = (collection) => {
-  $('#text').placeholder = wordless.has(collection) ? 'Words are not understood here' : byTouch() ? 'Describe it' : 'Describe it, or drop a picture';
+  $('#text').placeholder = wordless.has(withModels(collection)) ? 'Words are not understood here' : byTouch() ? 'Describe it' : 'Describe it, or drop a picture';
 };
 
-/** Shows that the server has refused a search by words. */
+/** Shows that the server has refused a search by words. `collection` is as the server describes it. */
 export function refuseWords(collection, text, error) {
   const none = error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason);
-  if (none) wordless.add(collection);
+  if (none) wordless.add(withModels(collection));
   fill($('#text'), none ? '' : text);
   invite(collection);
   fieldError('text', error.message);
 }
 
-export function showBar(known, { collection, filter, text }) {
+/** Shows the collections, and what is known of the chosen one. */
+export function showPlace(known, collection) {
   const chosen = known.find(({ name }) => name === collection);
   const total = Number(chosen?.image_count ?? NaN);
   $('#place').hidden = !known.length;
@@ -45,8 +47,12 @@ export function showBar(known, { collection, filter, text }) {
   if (`${known.map(names)}` !== `${[...list].map(names)}`) list.replaceChildren(...known.map(({ name }) => el('option', { value: name }, name)));
   list.value = collection;
   $('#count').textContent = Number.isNaN(total) ? '' : plural(total, 'picture');
+  invite(chosen);
+}
+
+export function showBar(known, { collection, filter, text }) {
+  showPlace(known, collection);
   fill($('#text'), text);
-  invite(collection);
   fill($('#filter'), filter);
   fieldError('text');
   fieldError('filter');

@@ -1,7 +1,8 @@
-// The view of the cluster: a summary, then its nodes and groups.
-import { cluster as load, moves as loadMoves } from './api.js';
+// The view of the cluster: a summary, then its jobs, nodes and groups.
+import { cluster as load, jobs as loadJobs, moves as loadMoves } from './api.js';
 import { groupName, health, shortNames, traffic } from './health.js';
-import { count, el, megabytes, plural } from './ui.js';
+import { JobList } from './jobs.js';
+import { count, el, inWords, lasting, megabytes, plural, write } from './ui.js';
 
 const EVERY = 2000;
 const SELDOM = 30000;
@@ -10,14 +11,14 @@ const FIRST = 1000;
 /** Period over which requests are counted, in milliseconds. */
 const LATELY = 30000;
 
-function lasting(seconds) {
-  for (const [size, name] of [[86400, 'day'], [3600, 'hour'], [60, 'minute']]) {
-    if (seconds >= size) return plural(Math.floor(seconds / size), name);
-  }
-  return 'less than a minute';
-}
-
 const mark = (kind, words) => el('span', { className: `dot ${kind}`, role: 'img', 'aria-label': words, title: words });
+
+/** Which models a node runs, and why it lacks the others. */
+function modelLines({ models = [] }) {
+  const loaded = models.filter((model) => model.loaded).map(({ name }) => name);
+  const others = models.filter((model) => !model.loaded).map(({ name, problem }) => (problem ? `lacks ${name}: ${problem}` : `is loading ${name}`));
+  return [loaded.length && `runs ${inWords(loaded)}`, ...others].filter(Boolean).map((line) => el('small', {}, line));
+}
 
 function nodeRow(node, name, { groups, version }) {
   const leads = groups.filter(({ leader_node_id: leader }) => leader === node.node_id).length;
@@ -26,7 +27,7 @@ function nodeRow(node, name, { groups, version }) {
     ? [node.uptime && `up for ${lasting(node.uptime)}`, leads && `leads ${plural(leads, 'group')}`, node.encoder?.device && `encodes on ${node.encoder.device}`, kept && `${megabytes(kept)} of thumbnails`, node.zone && `zone ${node.zone}`, node.version !== version && `version ${node.version}`]
     : ['does not answer'];
   if (node.state && !['active', 'unspecified'].includes(node.state)) facts.unshift(node.state);
-  return el('li', { className: node.reachable ? '' : 'away' }, el('b', {}, name), name !== node.address && el('span', {}, node.address), el('small', {}, facts.filter(Boolean).map((fact) => fact.replaceAll(' ', '\u00a0')).join(', ')));
+  return el('li', { className: node.reachable ? '' : 'away' }, el('b', {}, name), name !== node.address && el('span', {}, node.address), el('small', {}, facts.filter(Boolean).map((fact) => fact.replaceAll(' ', '\u00a0')).join(', ')), ...modelLines(node));
 }
 
 function groupRow(group, nodes, names) {
@@ -81,7 +82,8 @@ export class ClusterView {
     this.title = el('h1');
     this.text = el('p', { className: 'lead' });
     this.rest = el('div');
-    root.append(el('div', { role: 'status' }, this.title, this.text), this.rest);
+    this.jobs = new JobList(() => this.#ask());
+    root.append(el('div', { role: 'status' }, this.title, this.text), this.jobs.root, this.rest);
     document.addEventListener('visibilitychange', () => !document.hidden && this.#ask());
   }
 
@@ -101,7 +103,8 @@ export class ClusterView {
     const stop = (this.stop = new AbortController());
     try {
       const options = { signal: stop.signal, quiet: !this.shown };
-      this.#draw(...await Promise.all([load(options), this.shown ? loadMoves(options).catch(() => ({})) : {}]));
+      const more = this.shown ? [loadMoves(options), loadJobs(null, options)] : [];
+      this.#draw(...await Promise.all([load(options), ...more.map((answer) => answer.catch(() => undefined))]));
     } catch (error) {
       if (stop.signal.aborted) return;
       this.#fail(error);
@@ -110,13 +113,14 @@ export class ClusterView {
   }
 
   #say(title, text, well) {
-    if (this.title.textContent !== title) this.title.textContent = title;
-    if (this.text.textContent !== text) this.text.textContent = text;
+    write(this.title, title);
+    write(this.text, text);
     this.root.classList.toggle('trouble', !well);
     this.link.classList.toggle('trouble', !well);
   }
 
-  #draw(status, moves) {
+  #draw(status, moves = {}, jobs = null) {
+    if (jobs) this.jobs.show(jobs);
     const nodes = (status.nodes ?? []).sort((one, other) => one.address.localeCompare(other.address, 'en', { numeric: true }));
     const short = shortNames(nodes.map(({ address }) => address));
     const names = new Map(nodes.map((node, i) => [node.node_id, short[i]]));
@@ -134,11 +138,11 @@ export class ClusterView {
       this.rest.replaceWith(fresh);
       this.rest = fresh;
     }
-    this.rest.classList.remove('old');
+    this.root.classList.remove('old');
   }
 
   #fail(error) {
-    this.rest.classList.add('old');
+    this.root.classList.add('old');
     // The user may not have the right to see the cluster.
     this.link.hidden = error.status === 403;
     if (error.passing) this.#say('The server does not answer', 'The page tries again every two seconds. What is below was true before.', false);

@@ -16,7 +16,7 @@ export const groupName = ({ group_id: id }) => (id === 0 ? 'Metadata' : `Group $
 
 /** For each RPC: the requests per second since `before`, `seconds` ago, and the latencies of 50 % and 99 % in milliseconds. */
 export function traffic({ requests = [] }, { requests: before = [] }, seconds) {
-  const answered = requests.filter(({ rpc, count }) => count && !rpc.startsWith('ClusterService')).sort((a, b) => b.count - a.count);
+  const answered = requests.filter(({ rpc, count }) => count && !/^(Cluster|Job)Service/.test(rpc)).sort((a, b) => b.count - a.count);
   return answered.map(({ rpc, count, latencies }) => {
     const old = before.find((one) => one.rpc === rpc) ?? { count: 0 };
     const fresh = count - old.count;

@@ -2,11 +2,22 @@
 import { $, byTouch, copy, count, el, inWords, plural, say, withCommands } from './ui.js';
 import { choosePicture } from './picture_input.js';
 import { CropFrame } from './crop.js';
+import { leftOut, modelSwitch } from './models.js';
 import { thumbnail } from './thumbnails.js';
 
 /** Default endpoint of the command line. */
 const USUAL_ENDPOINT = 'http://127.0.0.1:7700';
-const SENTENCES_ADVICE = '`omma model get siglip2` fetches a model that understands whole sentences, in many languages.';
+
+/** A command for this server. */
+function commandOf(...words) {
+  const endpoint = $('meta[name=endpoint]').content;
+  return ['omma', ...words, endpoint !== USUAL_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
+}
+
+function sentencesAdvice({ name, vectors = [] }) {
+  const there = vectors.find(({ model }) => model === 'siglip2');
+  return `${there ? `The model ${there.name}` : `\`${commandOf('collection add-model', name, 'siglip2')}\` adds a model that`} understands whole sentences, in many languages.`;
+}
 
 const corners = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
 const button = (text, onclick, className = 'plain') => el('button', { className, onclick }, text);
@@ -38,8 +49,7 @@ export function showInvitation(panel, { collection, total, sampled, filter, refu
 
 /** For an empty collection: explains how to add pictures. */
 export function showEmpty(panel, name) {
-  const endpoint = $('meta[name=endpoint]').content;
-  const command = ['omma index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`, endpoint !== USUAL_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
+  const command = commandOf('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
   panel.className = 'invite alone empty';
   panel.replaceChildren(
     el('h2', {}, name ? `There is no picture in ${name} yet` : 'There are no pictures yet'),
@@ -97,8 +107,8 @@ function thumb(collection, id) {
   return place;
 }
 
-/** Shows the query. `refine({ … })` repeats the search with these changes. */
-export function showQuery(panel, state, { changed, refine, clear }) {
+/** Shows the query in the collection `info`. `refine({ … })` repeats the search with these changes. */
+export function showQuery(panel, state, info, { changed, refine, clear }) {
   const { collection, query, text, marks, alike, answer } = state;
   panel.className = query ? 'query' : 'strip';
   const [picture, part] = query ? framed(panel, state, changed) : [];
@@ -107,17 +117,21 @@ export function showQuery(panel, state, { changed, refine, clear }) {
   panel.replaceChildren(...[
     picture,
     el('p', { className: 'sum' }, el('strong', { id: 'sum' }), ' ', el('span', { id: 'among' })),
+    el('p', { id: 'left-out', hidden: true }),
     chips.length && el('ul', { className: 'chips', 'aria-label': 'Together with' }, ...chips),
     notice(),
     part,
     el('p', { className: 'acts' },
+      modelSwitch(info, state, (models) => refine({ models })),
       (alike || answer.hits[0]?.relevance != null) && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
       button('Start over', clear)),
   ].filter(Boolean));
 }
 
 /** Shows the summary above the hits. `end`: how many of them match, if that is known. */
-export function showSum({ query, part, text, marks, filter, alike, answer }, shown, end, total) {
+export function showSum(state, shown, end, info = {}) {
+  const { query, part, text, marks, filter, alike, answer } = state;
+  const total = Number(info.image_count) - (answer.vectors?.length === 1 ? answer.unseen_count : 0);
   const { coverage, timings, unknown_words: unknown } = answer;
   const said = end ?? shown;
   const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
@@ -126,14 +140,16 @@ export function showSum({ query, part, text, marks, filter, alike, answer }, sho
   if (!shown && alike) about.push('Untick the box to see what comes nearest.');
   else if (shown && !said) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
-  else if (total) about.push(`among ${count(total)}${timings?.total ? `, in ${Math.max(1, Math.round(timings.total * 1000))} ms` : ''}`);
+  else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${Math.max(1, Math.round(timings.total * 1000))} ms` : ''}`);
   const { groups_asked: asked, groups_answered: answered } = coverage ?? {};
   if (answered < asked) about.push(`. Only ${answered} of ${asked} groups answered, so some may be missing.`);
   $('#sum').textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;
   $('#among').textContent = about.join('');
+  const missing = leftOut(state);
+  Object.assign($('#left-out'), { textContent: missing, hidden: !missing });
   if (unknown?.length) {
     const words = inWords(unknown.map((word) => `“${word}”`));
-    tellError(`Nothing is known of ${words}; searched for the rest. ${SENTENCES_ADVICE}`);
+    tellError(`Nothing is known of ${words}; searched for the rest. ${sentencesAdvice(info)}`);
   }
-  say(`${found}. ${plural(shown, 'picture')} shown.`);
+  say(`${found}. ${plural(shown, 'picture')} shown. ${missing}`);
 }

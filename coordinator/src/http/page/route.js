@@ -1,4 +1,4 @@
-// Reads and writes the page's state in the URL: collection, words, stored pictures, filter, and the open picture.
+// Reads and writes the page's state in the URL: collection, words, stored pictures, models, filter, and the open picture.
 
 const rounded = (value) => Math.round(value * 1000) / 1000;
 
@@ -13,6 +13,7 @@ export function readAddress() {
     part: sound ? { x, y, w: Math.min(w, 1 - x), h: Math.min(h, 1 - y) } : null,
     text: given.get('text') ?? '',
     marks: ['more', 'less'].flatMap((way) => given.getAll(way).map((id) => ({ id, way }))),
+    models: given.getAll('model'),
     filter: given.get('filter') ?? '',
     under: given.get('under') ?? '',
     alike: given.has('alike'),
@@ -21,7 +22,7 @@ export function readAddress() {
 }
 
 /** The URL of a state. It cannot contain an uploaded picture. */
-export function addressOf({ collection, query, part, text, marks, filter, under, alike }, show = null) {
+export function addressOf({ collection, query, part, text, marks, models, filter, under, alike }, show = null) {
   const given = new URLSearchParams();
   if (collection) given.set('collection', collection);
   if (query?.like !== undefined) {
@@ -30,6 +31,7 @@ export function addressOf({ collection, query, part, text, marks, filter, under,
   }
   if (text) given.set('text', text);
   for (const { id, way } of marks) given.append(way, id);
+  for (const model of models) given.append('model', model);
   if (filter) given.set('filter', filter);
   if (under) given.set('under', under);
   if (alike) given.set('alike', 1);

@@ -24,6 +24,19 @@ export const count = (n) => String(n).replace(/\B(?=(\d{3})+(\.|$))/g, ',');
 export const megabytes = (bytes) => `${count((bytes / 1e6).toFixed(bytes < 1e7 ? 1 : 0))} MB`;
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${Number(n) === 1 ? one : many}`;
 
+/** "3 minutes". */
+export function lasting(seconds) {
+  for (const [size, name] of [[86400, 'day'], [3600, 'hour'], [60, 'minute']]) {
+    if (seconds >= size) return plural(Math.floor(seconds / size), name);
+  }
+  return 'less than a minute';
+}
+
+/** Sets an element's text if that differs, so that a selection in it stays. */
+export function write(node, text) {
+  if (node.textContent !== text) node.textContent = text;
+}
+
 export const inWords = (names) => (names.length < 3 ? names.join(' and ') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`);
 export const byTouch = () => matchMedia('(hover: none) and (pointer: coarse)').matches;
 

@@ -1,0 +1,114 @@
+// Long work of the cluster: a line about that of one collection, and a list with buttons for the view of the cluster.
+import { jobs as load, steer } from './api.js';
+import { $, count, el, lasting, plural, say, write } from './ui.js';
+
+const EVERY = 2000;
+const SELDOM = 15000;
+/** Delay of the first request, so that the first pictures load before it. */
+const FIRST = 500;
+/** Most ended jobs in the list. */
+const ENDED = 3;
+
+const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
+const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
+const total = (job) => job.done_count + job.remaining_count + job.skipped_count;
+const title = ({ vector, kind }) => (kind === 'fill_vector' ? `Adding ${vector}` : 'Deleting by filter');
+
+/** How far a job is, as phrases. */
+function phrases(job) {
+  const { state, done_count: done, skipped_count: skipped, time_left: left } = job;
+  return [
+    state === 'waiting' ? !skipped && 'follows new pictures' : state !== 'running' && state,
+    isUnderway(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : plural(done, 'picture'),
+    state === 'running' && left > 0 && `${lasting(left)} left`,
+    !hasEnded(job) && skipped > 0 && `${count(skipped)} without a thumbnail must be indexed again`,
+  ].filter(Boolean);
+}
+
+function fill(bar, job) {
+  Object.assign(bar, { max: total(job) || 1, value: job.done_count, ariaLabel: title(job), hidden: !isUnderway(job) });
+}
+
+/** The line about a collection's newest job that is underway. It lies over the page, so that no picture moves. */
+export class JobLine {
+  /** `changed(collection)` is called when a job has begun or has another state. */
+  constructor(root, changed) {
+    Object.assign(this, { root, changed, collection: null, before: null });
+    document.addEventListener('visibilitychange', () => this.#ask());
+  }
+
+  follow(collection) {
+    if (collection === this.collection) return;
+    Object.assign(this, { collection, before: null });
+    this.root.hidden = true;
+    this.#later(FIRST);
+  }
+
+  #later(wait) {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => this.#ask(), wait);
+  }
+
+  async #ask() {
+    const { collection } = this;
+    if (!collection || document.hidden) return;
+    const jobs = await load(collection, { quiet: true, signal: AbortSignal.timeout(SELDOM) }).catch(() => null);
+    if (collection !== this.collection) return;
+    const job = jobs?.find(isUnderway);
+    this.#later(job ? EVERY : SELDOM);
+    this.root.hidden = !job;
+    if (job) {
+      write($('b', this.root), title(job));
+      write($('span', this.root), phrases(job).join(', '));
+      fill($('progress', this.root), job);
+    }
+    if (jobs) this.#compare(jobs);
+  }
+
+  #compare(jobs) {
+    const { before } = this;
+    this.before = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
+    const changed = before ? jobs.filter(({ job_id: id, state }) => before.get(id) !== state) : [];
+    if (changed.length) this.changed(this.collection);
+    const added = changed.find(({ vector, state }) => vector && state === 'done');
+    if (added) say(`${added.vector} has seen all pictures, and is the default now.`, { shown: true });
+  }
+}
+
+/** The jobs of all collections. Their rows stay, so that a button keeps the focus while the figures change. */
+export class JobList {
+  /** `changed()` is called after the user has changed a job. */
+  constructor(changed) {
+    Object.assign(this, { changed, rows: new Map(), list: el('ul', { className: 'nodes' }) });
+    this.root = el('section', { className: 'jobs', hidden: true }, el('h2', {}, 'Jobs'), this.list);
+  }
+
+  show(jobs) {
+    const ended = jobs.filter(hasEnded).slice(0, ENDED);
+    const shown = jobs.filter((job) => !hasEnded(job) || ended.includes(job));
+    this.root.hidden = !shown.length;
+    this.rows = new Map(shown.map((job) => [job.job_id, this.#row(job)]));
+    const rows = [...this.rows.values()];
+    for (const row of [...this.list.children]) if (!rows.includes(row)) row.remove();
+    rows.forEach((row, i) => row.isConnected || this.list.insertBefore(row, this.list.children[i] ?? null));
+  }
+
+  #row(job) {
+    const row = this.rows.get(job.job_id) ?? el('li', { tabIndex: -1 },
+      el('div', {}, el('b', {}, title(job)), el('span', {}, job.collection), el('small')),
+      el('p', { className: 'acts' }, el('button', { className: 'plain' }), el('button', { className: 'plain' })), el('progress'));
+    const rate = job.images_per_second;
+    write($('small', row), [...phrases(job), rate > 0 && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, job.problem].filter(Boolean).join(', '));
+    fill($('progress', row), job);
+    if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
+    $('.acts', row).hidden = hasEnded(job);
+    [job.state === 'paused' ? 'Resume' : 'Pause', 'Cancel'].forEach((how, i) => {
+      const button = $('.acts', row).children[i];
+      write(button, how);
+      button.ariaLabel = `${how}: ${title(job)}, ${job.collection}`;
+      button.onclick = () => steer(job.job_id, how.toLowerCase())
+        .then(({ state }) => say(`The job is ${state}.`), ({ message }) => say(message, { shown: true })).then(this.changed);
+    });
+    return row;
+  }
+}

@@ -1,0 +1,27 @@
+// The choice among a collection's models. `models` in a state are their names; without any, the server chooses.
+import { el, inWords, plural } from './ui.js';
+
+/** The switch between the models; null if the collection has only one. `choose(models)` searches again. */
+export function modelSwitch({ vectors = [] } = {}, { models, answer }, choose) {
+  if (vectors.length < 2) return null;
+  const options = new Map(vectors.map(({ name }) => [name, name]));
+  const together = vectors.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
+  if (together.length > 1) options.set(`${together}`, 'all together');
+  const chosen = models.length ? models : answer.vectors ?? [];
+  if (!options.has(`${chosen}`)) options.set(`${chosen}`, inWords(chosen));
+  const list = el('select', { id: 'model' }, ...[...options].map(([value, text]) => el('option', { value }, text)));
+  const reset = () => { list.value = chosen; };
+  reset();
+  // A search that succeeds replaces the switch.
+  list.onchange = () => choose(list.value.split(',')).then(reset);
+  return el('label', { className: 'model' }, 'Model', list);
+}
+
+/** What the models of an answer have left out; else empty. */
+export function leftOut({ models, answer: { vectors = [], unseen_count: unseen } }) {
+  const wordless = vectors.length ? models.filter((name) => !vectors.includes(name)) : [];
+  return [
+    unseen > 0 && `${vectors.length === 1 ? vectors[0] : 'One of the models'} has not seen ${plural(unseen, 'picture')} yet.`,
+    wordless.length > 0 && `${inWords(wordless)} ${wordless.length === 1 ? 'takes' : 'take'} no words.`,
+  ].filter(Boolean).join(' ');
+}
