@@ -1,5 +1,7 @@
 //! Tests the web page in a real browser.
 
+pub(crate) mod models;
+
 use anyhow::{Result, ensure};
 use omma_client::Omma;
 use omma_integration_tests::note;
@@ -165,7 +167,7 @@ async fn unknown_words(browser: &mut Browser, port: u16) -> Result<()> {
         browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures&text={text}")).await?;
         let command =
             browser.wait(&format!("document.querySelector('{place}:not([hidden]) code').textContent")).await?;
-        ensure!(command == "omma model get siglip2", "{text}: {command}");
+        ensure!(command.as_str().is_some_and(|command| command.contains(" siglip2")), "{text}: {command}");
     }
     // Chromium logs the refusal.
     browser.problems.retain(|problem| !problem.contains("status of 400"));

@@ -1,5 +1,7 @@
 //! Tests the REST API of `omma serve` with requests like those of curl and the web page.
 
+mod models;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -50,6 +52,19 @@ impl Rest {
                 .map_err(|at| anyhow!("{path}: {at} is not as described: {value}"))?;
         }
         Ok(value)
+    }
+
+    /// Reads a path until its answer is as expected.
+    async fn until(&self, path: &str, is_expected: impl Fn(&Value) -> bool) -> Result<Value> {
+        let begin = Instant::now();
+        loop {
+            let answer = self.json(200, Method::GET, path, Value::Null).await?;
+            if is_expected(&answer) {
+                return Ok(answer);
+            }
+            ensure!(begin.elapsed() < PATIENCE, "{path} stays at {answer}");
+            sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// The schema of an answer.
@@ -140,6 +155,7 @@ async fn pictures_go_in_and_are_found_over_http() -> Result<()> {
     cluster(&rest).await?;
     mistakes(&rest).await?;
     page(&rest).await?;
+    models::check(&rest).await.with_context(|| process.log_tail(2_000))?;
     crate::nginx::check(port, &run).await?;
     process.terminate(Duration::from_secs(20))
 }
@@ -235,7 +251,9 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
     ensure!(counts["image_count"] == 3 && counts["attributes"]["colour"]["values"][0] == red, "{counts}");
     let filter = json!({ "filter": "colour = 'blue'" });
     let gone = rest.json(200, Method::POST, &format!("{collection}/delete-matching"), filter).await?;
-    ensure!(gone["deleted_count"] == 1 && gone["remaining_count"] == 0, "{gone}");
+    ensure!(gone["job"]["kind"] == "delete_matching", "{gone}");
+    let job = rest.until(&format!("/v1/jobs/{}", gone["job"]["job_id"]), |job| job["state"] == "done").await?;
+    ensure!(job["done_count"] == 1 && job["session_token"].is_string(), "{job}");
     rest.json(400, Method::POST, &format!("{collection}/delete-matching"), Value::Null).await?;
     let misspelt = "filter=price%3C90%20and%20colur%3D1";
     for (method, path, body) in [
