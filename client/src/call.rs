@@ -9,6 +9,8 @@ use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
 use omma_proto::v1::image_service_client::ImageServiceClient;
+use omma_proto::v1::job_service_client::JobServiceClient;
+use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::search_service_client::SearchServiceClient;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -91,6 +93,15 @@ impl Omma {
         other
     }
 
+    /// A handle for the calls of a long wait, which goes on if a server restarts within the deadline of one call.
+    pub(crate) fn patient(&self) -> Self {
+        let mut other = self.clone();
+        if other.settings.tries > 1 {
+            other.settings.tries = u32::MAX;
+        }
+        other
+    }
+
     pub(crate) fn remember(&self, token: Option<&SessionToken>) {
         if let Some(session) = &self.session {
             session.record(token);
@@ -117,6 +128,14 @@ impl Omma {
     pub(crate) fn images(&self) -> ImageServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
         ImageServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+    }
+
+    pub(crate) fn jobs(&self) -> JobServiceClient<AuthenticatedChannel> {
+        JobServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
+    }
+
+    pub(crate) fn models(&self) -> ModelServiceClient<AuthenticatedChannel> {
+        ModelServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
     pub(crate) fn searches(&self) -> SearchServiceClient<AuthenticatedChannel> {

@@ -2,7 +2,7 @@
 
 use omma_proto::v1::{
     Collection, CreateCollectionRequest, DeleteCollectionRequest, GetCollectionRequest, ListCollectionsRequest,
-    Quantization, UpdateCollectionRequest, VectorSpace,
+    NewVector, Quantization, UpdateCollectionRequest, VectorSpace,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -14,8 +14,11 @@ const PAGE: i32 = 1000;
 /// Settings of a new collection.
 #[derive(Debug, Clone, Default)]
 pub struct CollectionOptions {
-    /// `None`: the vector space of the cluster's encoder.
+    /// Short for one entry of `vectors` with this vector space.
     pub vector_space: Option<VectorSpace>,
+    /// Up to 8 named vectors; the first is the default. Without these and without `vector_space`: one vector of the
+    /// cluster's default model.
+    pub vectors: Vec<NewVector>,
     /// Precision of the vectors in HNSW graphs. Unspecified: the shard nodes' setting.
     pub quantization: Quantization,
     /// Store no thumbnails of pictures.
@@ -33,10 +36,12 @@ pub struct CollectionChanges {
     pub expiry_attribute: Option<String>,
     /// See [`CollectionOptions::picture_url`].
     pub picture_url: Option<String>,
+    /// Name of the vector that searches use unless they name others.
+    pub default_vector: Option<String>,
 }
 
 impl Omma {
-    /// Creates a collection. `vector_space`: `None` for that of the cluster's encoder.
+    /// Creates a collection. `vector_space`: `None` for that of the cluster's default model.
     pub async fn create_collection(
         &self,
         name: &str,
@@ -54,6 +59,7 @@ impl Omma {
         let request = CreateCollectionRequest {
             name: name.to_owned(),
             vector_space: options.vector_space,
+            vectors: options.vectors,
             request_id: new_request_id(),
             quantization: options.quantization.into(),
             without_thumbnails: options.without_thumbnails,
@@ -90,11 +96,12 @@ impl Omma {
 
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
-        let CollectionChanges { expiry_attribute, picture_url } = changes;
+        let CollectionChanges { expiry_attribute, picture_url, default_vector } = changes;
         let request = UpdateCollectionRequest {
             name: name.to_owned(),
             expiry_attribute,
             picture_url,
+            default_vector,
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collections().update_collection(request).await };

@@ -106,6 +106,10 @@ impl ClientError {
         Self::bare(Origin::Client, Code::Internal, format!("the server's answer has no {what}"))
     }
 
+    pub(crate) fn cancelled(message: impl Into<String>) -> Self {
+        Self::bare(Origin::Client, Code::Cancelled, message)
+    }
+
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         Self::bare(Origin::Client, Code::InvalidArgument, message)
     }

@@ -16,10 +16,21 @@ pub fn image_from_picture(id: impl Into<String>, picture: impl Into<Bytes>) -> N
     NewImage { id: id.into(), content: Some(Content::Picture(picture.into())), ..NewImage::default() }
 }
 
-/// A new image with an embedding that was computed elsewhere.
+/// A new image with an embedding that was computed elsewhere, for the collection's first vector.
 pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage {
     let content = Some(Content::Embedding(Embedding { values }));
     NewImage { id: id.into(), content, ..NewImage::default() }
+}
+
+/// Gives a new image an embedding of a named vector. Beside a picture, the vector must have no model.
+pub fn with_embedding(mut image: NewImage, vector: impl Into<String>, values: Vec<f32>) -> NewImage {
+    image.embeddings.insert(vector.into(), Embedding { values });
+    image
+}
+
+/// A put that gives a stored image an embedding of a named vector without a model, and leaves all else of it as it is.
+pub fn amendment(id: impl Into<String>, vector: impl Into<String>, values: Vec<f32>) -> NewImage {
+    with_embedding(NewImage { id: id.into(), amend: true, ..NewImage::default() }, vector, values)
 }
 
 /// How images are read. By default linearizable, without embeddings.
@@ -27,7 +38,7 @@ pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage
 pub struct ReadOptions {
     /// How fresh the answer must be.
     pub consistency: Consistency,
-    /// Return each image's embedding.
+    /// Return each image's embeddings.
     pub include_embedding: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,

@@ -32,19 +32,23 @@ mod connect;
 mod error;
 mod images;
 mod ingest;
+mod jobs;
 mod list;
+mod models;
 pub mod query;
 mod retry;
 mod search;
 mod session;
+mod vectors;
 
 pub use call::Omma;
 pub use collections::{CollectionChanges, CollectionOptions};
 pub use connect::Builder;
 pub use error::{ClientError, FieldProblem, Origin};
-pub use images::{PutOutcome, ReadOptions, image_from_embedding, image_from_picture};
+pub use images::{PutOutcome, ReadOptions, amendment, image_from_embedding, image_from_picture, with_embedding};
 pub use ingest::{IngestOptions, Ingested};
 pub use list::ListOptions;
+pub use models::ModelFolder;
 pub use omma_common::filter;
 pub use omma_proto::attributes;
 /// The messages of the public API.

@@ -1,8 +1,8 @@
 //! Lists, counts and deletes images by filter.
 
 use omma_proto::v1::{
-    Consistency, CountImagesRequest, CountImagesResponse, DeleteMatchingImagesRequest, Filter, Image, ImageOrder,
-    ListImagesRequest, ListImagesResponse,
+    Consistency, CountImagesRequest, CountImagesResponse, DeleteMatchingImagesRequest, Filter, Image, ImageOrder, Job,
+    JobState, ListImagesRequest, ListImagesResponse,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -19,7 +19,7 @@ pub struct ListOptions {
     pub order: Option<ImageOrder>,
     /// Most images per page, up to 1000; 0 means 100.
     pub page_size: u32,
-    /// Return each image's embedding.
+    /// Return each image's embeddings.
     pub include_embedding: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
@@ -89,33 +89,32 @@ impl Omma {
         self.call("CountImages", request, send).await
     }
 
-    /// Deletes all images that satisfy a filter; returns their number. Calls `progress` after each request with the
-    /// numbers of deleted and remaining images. If `collection` is an alias, all of them are in the collection that has it
-    /// at the beginning. The number is a lower bound: it lacks the images of a request during which a shard node or the
-    /// coordinator failed. They are deleted all the same.
+    /// Starts a job that deletes all images that satisfy a filter, and gives it two seconds. If `collection` is an alias,
+    /// the job stays with the collection that has it now.
+    pub async fn start_deletion(&self, collection: &str, filter: Filter) -> Result<Job, ClientError> {
+        let (collection, filter) = (collection.to_owned(), Some(filter));
+        let request =
+            DeleteMatchingImagesRequest { collection, filter, request_id: new_request_id(), ..Default::default() };
+        let send = |request| async move { self.images().delete_matching_images(request).await };
+        self.take_job(self.call("DeleteMatchingImages", request, send).await?.job)
+    }
+
+    /// As [`Omma::start_deletion`], and then [`Omma::wait_for_job`]. Returns the number of deleted images, which may be
+    /// too low if a shard node has failed meanwhile. Fails with the code `Cancelled` if the job is cancelled.
     pub async fn delete_matching(
         &self,
         collection: &str,
         filter: Filter,
-        mut progress: impl FnMut(u64, u64),
+        progress: impl FnMut(&Job),
     ) -> Result<u64, ClientError> {
-        let (collection, filter) = (collection.to_owned(), Some(filter));
-        let mut request =
-            DeleteMatchingImagesRequest { collection, filter, request_id: new_request_id(), ..Default::default() };
-        let mut deleted = 0;
-        loop {
-            let send = |request| async move { self.images().delete_matching_images(request).await };
-            let answer = self.call("DeleteMatchingImages", request.clone(), send).await?;
-            self.remember(answer.session_token.as_ref());
-            deleted += answer.deleted_count;
-            progress(deleted, answer.remaining_count);
-            if answer.remaining_count == 0 {
-                return Ok(deleted);
-            }
-            // All images that had an attribute of the filter may be gone by now.
-            request.allow_unknown_attributes = true;
-            // In the same collection, a retry only does what the next call would do.
-            (request.collection_uid, request.request_id) = (answer.collection_uid, String::new());
+        let mut job = self.start_deletion(collection, filter).await?;
+        if job.state() != JobState::Done {
+            job = self.wait_for_job(job.job_id, progress).await?;
+        }
+        let Job { job_id, done_count, .. } = job;
+        match job.state() {
+            JobState::Done => Ok(done_count),
+            _ => Err(ClientError::cancelled(format!("job {job_id} was cancelled after {done_count} images"))),
         }
     }
 }

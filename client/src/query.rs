@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use omma_proto::v1::weighted_target::Target as Part;
-use omma_proto::v1::{Embedding, Filter, GroupBy, Mixture, Query, WeightedTarget, query::Target};
+use omma_proto::v1::{Embedding, Filter, GroupBy, Mixture, Query, WeightedTarget, WeightedVector, query::Target};
 
 /// The lowest relevance of images that really match a query, with every model: a value for `Query::min_relevance`.
 pub const ALIKE: f32 = 0.5;
@@ -51,4 +51,10 @@ pub fn grouped(query: Query, attribute: impl Into<String>, max_hits: u32) -> Que
 /// Limits a query to images that satisfy the filter.
 pub fn filtered(query: Query, filter: Filter) -> Query {
     Query { filter: Some(filter), ..query }
+}
+
+/// Lets a query compare these named vectors instead of the default one: up to 8, each with a weight from 0.001 to 100.
+pub fn using<N: Into<String>>(query: Query, vectors: impl IntoIterator<Item = (N, f32)>) -> Query {
+    let vector = |(name, weight): (N, f32)| WeightedVector { name: name.into(), weight: Some(weight) };
+    Query { vectors: vectors.into_iter().map(vector).collect(), ..query }
 }

@@ -8,7 +8,9 @@ mod support;
 use std::time::Duration;
 
 use omma_client::proto::{Consistency, PutEffect, VectorSpace};
-use omma_client::{Omma, ReadOptions, SearchOptions, Session, image_from_embedding, image_from_picture, query};
+use omma_client::{
+    ModelFolder, Omma, ReadOptions, SearchOptions, Session, image_from_embedding, image_from_picture, query,
+};
 use omma_common::error::Reason;
 use support::{DIMENSION, FakeServer, Faults};
 
@@ -114,4 +116,28 @@ async fn a_session_remembers_writes() {
     let options = ReadOptions { consistency: Consistency::Session, ..ReadOptions::default() };
     assert!(mine.get_image("c", "e", &options).await.is_ok());
     assert!(mine.status().await.unwrap().groups.len() == 4);
+}
+
+#[tokio::test]
+async fn an_upload_goes_on_where_it_ended_and_notices_a_changed_file() {
+    let (server, omma) = start(Faults::default()).await;
+    let folder = tempfile::tempdir().unwrap();
+    let weights: Vec<u8> = (0..1_000_000u32).map(|n| (n % 251) as u8).collect();
+    std::fs::write(folder.path().join("weights"), &weights).unwrap();
+    std::fs::write(folder.path().join("config"), "{}").unwrap();
+    let model = ModelFolder::read(folder.path(), ["weights".into(), "config".into()]).unwrap();
+    let digest = blake3::hash(&weights).as_bytes().to_vec();
+    assert_eq!(model.files()[1].digest, digest);
+
+    server.state.lock().model_files.insert(digest.clone(), weights[..300_000].to_vec());
+    let mut told = Vec::new();
+    omma.upload_model(&model, |bytes| told.push(bytes)).await.unwrap();
+    assert!(server.state.lock().model_files[&digest] == weights);
+    assert_eq!(server.state.lock().uploaded_bytes, 700_002);
+    assert!(told.is_sorted() && told.last() == Some(&model.size_bytes()), "{told:?}");
+
+    server.state.lock().model_files.clear();
+    std::fs::write(folder.path().join("config"), "[]").unwrap();
+    let error = omma.upload_model(&model, |_| {}).await.unwrap_err();
+    assert!(error.message().contains("config: has the file changed"), "{error}");
 }

@@ -13,11 +13,13 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::CollectionDeleting => "wait until the old collection is gone, or choose another name",
         Reason::CollectionInUse => "switch the alias to another collection, or delete it",
         Reason::AliasNotFound => "`omma alias list` shows all aliases",
-        Reason::VectorSpaceMismatch => {
-            "send embeddings of the collection's own vector space, or use a collection of the encoder's vector space"
-        }
+        Reason::VectorSpaceMismatch => "send embeddings, or add a model with `omma collection add-model`",
+        Reason::VectorNotFound => "`omma collection get` shows the models and vectors of a collection",
+        Reason::ModelNotFound => "`omma model list` shows the cluster's models",
+        Reason::ModelNotReady => "`omma status` shows which nodes have loaded it",
+        Reason::JobNotFound => "`omma jobs` lists the jobs",
         Reason::NotCalibrated => "ask for a minimum score instead, or give the model a calibration.json",
-        Reason::NoEncoder => "send embeddings, or start the nodes with a model that can encode this",
+        Reason::NoEncoder => "send embeddings, or add a model that can encode this",
         Reason::UnsupportedPicture => "convert it to JPEG or PNG",
         Reason::PictureTooLarge | Reason::MessageTooLarge => "send it smaller, or in smaller parts",
         Reason::NotLeader | Reason::UnknownGroup | Reason::GroupUnavailable | Reason::NodeUnreachable => {

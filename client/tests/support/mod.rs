@@ -5,6 +5,7 @@
 #![allow(dead_code, unused_imports, unreachable_pub, clippy::unwrap_used, clippy::expect_used)]
 
 mod cluster_service;
+mod model_service;
 mod services;
 mod store;
 
@@ -15,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use omma_proto::v1::cluster_service_server::ClusterServiceServer;
 use omma_proto::v1::collection_service_server::CollectionServiceServer;
 use omma_proto::v1::image_service_server::ImageServiceServer;
+use omma_proto::v1::model_service_server::ModelServiceServer;
 use omma_proto::v1::search_service_server::SearchServiceServer;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -64,6 +66,10 @@ pub struct State {
     pub draining: Option<(u64, bool)>,
     pub moves_paused: bool,
     pub slot_moves: Vec<omma_proto::v1::SlotMove>,
+    /// What has arrived of each file of a model, by its digest.
+    pub model_files: HashMap<Vec<u8>, Vec<u8>>,
+    /// Bytes of such files in all requests.
+    pub uploaded_bytes: usize,
 }
 
 impl State {
@@ -105,6 +111,7 @@ impl FakeServer {
             .add_service(ImageServiceServer::new(state.clone()).max_decoding_message_size(most))
             .add_service(SearchServiceServer::new(state.clone()).max_decoding_message_size(most))
             .add_service(ClusterServiceServer::new(state.clone()))
+            .add_service(ModelServiceServer::new(state.clone()))
             .serve_with_incoming(TcpIncoming::from(listener));
         let task = tokio::spawn(async move { server.await.unwrap() });
         Self { address, state, task }

@@ -102,6 +102,14 @@ impl CollectionService for Shared {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
+    async fn add_vector(&self, _: Request<AddVectorRequest>) -> Result<Response<AddVectorResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
+    async fn drop_vector(&self, _: Request<DropVectorRequest>) -> Result<Response<DropVectorResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
     async fn set_alias(&self, _: Request<SetAliasRequest>) -> Result<Response<SetAliasResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }

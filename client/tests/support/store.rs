@@ -7,8 +7,8 @@ use omma_common::topk::TopK;
 use omma_common::vector::normalise;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{
-    AttributeValue, Collection, Embedding, Hit, Image, ListImagesRequest, ListImagesResponse, NewImage, PutEffect,
-    Query, VectorSpace, new_image, query,
+    AttributeValue, Collection, Embedding, Hit, Image, ListImagesRequest, ListImagesResponse, NamedVector, NewImage,
+    PutEffect, Query, VectorSpace, VectorState, new_image, query,
 };
 use tonic::Status;
 
@@ -58,11 +58,22 @@ impl Store {
             return Err(ApiError::new(Reason::CollectionExists, format!("the collection {name:?} exists")));
         }
         self.next_uid += 1;
+        let vector_space = Some(space_asked.unwrap_or_else(space));
+        let vector = NamedVector {
+            name: "fake".into(),
+            id: 1,
+            vector_space: vector_space.clone(),
+            model: "fake".into(),
+            state: VectorState::Ready.into(),
+            ..NamedVector::default()
+        };
         let collection = Collection {
             name: name.into(),
             uid: self.next_uid,
             create_time: Some(std::time::SystemTime::now().into()),
-            vector_space: Some(space_asked.unwrap_or_else(space)),
+            vector_space,
+            default_vector: vector.name.clone(),
+            vectors: vec![vector],
             ..Collection::default()
         };
         self.collections.insert(name.into(), (collection.clone(), BTreeMap::new()));
@@ -82,7 +93,9 @@ impl Store {
             hasher.update(format!("{id}\n{:?}{:?}", image.digest, image.attributes).as_bytes());
         }
         let digest = hasher.finalize().as_bytes().to_vec();
-        Ok(Collection { image_count: Some(images.len() as u64), digest, ..collection.clone() })
+        let mut collection = Collection { image_count: Some(images.len() as u64), digest, ..collection.clone() };
+        collection.vectors[0].image_count = collection.image_count;
+        Ok(collection)
     }
 
     /// Names the attribute with the time at which images expire. They stay until the test deletes them.

@@ -82,6 +82,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
     let picture_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
     CollectionOptions {
         vector_space: (n > 1).then_some(space),
+        vectors: Vec::new(),
         quantization: if quantized { quantization } else { Quantization::Unspecified },
         without_thumbnails: without_thumbnails && n != 1,
         picture_url: if links { picture_url } else { String::new() },

@@ -99,7 +99,7 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     let (omma, backups) = (connect(&cluster).await?, Backups::in_folder(folder.path()));
     let (one, all) = (backups.place("one")?, backups.place("all")?);
     create(&cluster, "a", &["1"]).await?;
-    let changes = CollectionChanges { expiry_attribute: Some("until".into()), picture_url: None };
+    let changes = CollectionChanges { expiry_attribute: Some("until".into()), ..CollectionChanges::default() };
     let first = omma.update_collection("a", changes).await?;
     omma.set_alias("live", "a").await?;
     backups.succeed(&cluster, &["backup", "live", "--to", &one]).await?;
