@@ -22,7 +22,7 @@ function phrases(job) {
     isUnderway(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : plural(done, 'picture'),
     state === 'running' && left > 0 && `${lasting(left)} left`,
     !hasEnded(job) && skipped > 0 && `${count(skipped)} without a thumbnail must be indexed again`,
-  ].filter(Boolean);
+  ].filter(Boolean).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
 }
 
 function fill(bar, job) {

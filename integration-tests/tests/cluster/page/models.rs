@@ -14,7 +14,7 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
     browser.open(&format!("{page}&like=0&alike=1")).await?;
     browser.wait(&format!("{CHOSEN} === 'efficientnet-lite0'")).await?;
     let line = browser.wait("document.querySelector('#job:not([hidden])').textContent").await?;
-    ensure!(line.as_str().is_some_and(|line| line.starts_with("Adding tiny") && line.contains("1 without")), "{line}");
+    ensure!(line.as_str().is_some_and(|line| line.starts_with("Adding tiny") && line.contains("1\u{a0}without")), "{line}");
     choose(&mut browser, "tiny").await?;
     let note = browser.wait("document.querySelector('#left-out:not([hidden])').textContent").await?;
     ensure!(note == "tiny has not seen 1 picture yet." && browser.evaluate(HITS).await? == 2, "{note}");
