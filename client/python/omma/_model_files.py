@@ -20,16 +20,22 @@ RECOMMENDED = {
 }
 PART_BYTES = 4 << 20
 _MAX_FILES = 64
-# Weights for other frameworks, which repositories have beside those that Omma reads.
-_NOT_NEEDED = re.compile(r".*\.(ckpt|h5|md|msgpack|ot|pt|pth)|.*pytorch_model.*")
+# The names of the files that Omma reads. No others leave this machine.
+_NEEDED = re.compile(
+    r"(calibration|config|config_sentence_transformers|preprocess_cfg|preprocessor_config|tokenizer|tokenizer_config)\.json"
+    r"|model(-\d+-of-\d+)?\.safetensors(\.index\.json)?"
+    r"|(model|(text|vision)_model(_fp16)?|text_model_quantized|(image|text)_encoder)\.onnx([._]data\w*)?"
+)
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*/[A-Za-z0-9][\w.-]*", re.ASCII)
 
 
 def name_in_cluster(model: str | os.PathLike[str]) -> str:
     """Returns the name by which a cluster knows a model, from that of its folder or repository."""
-    last = Path(os.path.abspath(model)).name  # noqa: PTH100
-    for name, repository in RECOMMENDED.items():
-        if last == Path(repository).name:
+    folder = own_folder(model)
+    repository = _hub_repository(folder) if folder else None
+    last = repository.name.rsplit("--", 1)[-1] if repository else Path(folder or model).name
+    for name, recommended in RECOMMENDED.items():
+        if last == Path(recommended).name:
             return name
     return re.sub(r"[^A-Za-z0-9_]", "-", re.sub(r"^[^A-Za-z0-9]+", "", last)).lower()[:64] or "model"
 
@@ -37,7 +43,12 @@ def name_in_cluster(model: str | os.PathLike[str]) -> str:
 def own_folder(model: str | os.PathLike[str]) -> Path | None:
     """Returns the folder, if `model` is the path of one."""
     path = Path(model).expanduser()
-    return path if model not in BUILT_IN and path.is_dir() else None
+    return path.resolve() if model not in BUILT_IN and path.is_dir() else None
+
+
+def _hub_repository(folder: Path) -> Path | None:
+    """Returns the folder `models--OWNER--NAME` in the cache of the hub's tools, if `folder` is one of its snapshots."""
+    return folder.parents[1] if folder.parent.name == "snapshots" else None
 
 
 def fetched_folder(model: str | os.PathLike[str]) -> Path:
@@ -62,14 +73,21 @@ def _cache() -> Path:
 def describe(folder: Path) -> list[pb.ModelFile]:
     """Returns a model's files with their digests, ordered by path. Raises InvalidArgumentError if it cannot be one."""
     paths: list[Path] = []
+    folder = folder.resolve()
     for within, folders, names in os.walk(folder):
         folders[:] = [name for name in folders if not name.startswith(".")]
-        needed = (Path(within, name) for name in names if not name.startswith(".") and not _NOT_NEEDED.fullmatch(name))
-        paths += [path for path in needed if path.is_file()]
+        paths += [Path(within, name) for name in names if _NEEDED.fullmatch(name) and Path(within, name).is_file()]
         if len(paths) > _MAX_FILES:
             raise invalid_argument(f"{folder} has more than {_MAX_FILES} files; pass a folder that has only the model")
     if not any(path.suffix in (".onnx", ".safetensors") for path in paths):
-        raise invalid_argument(f"{folder} is no model: it has no file that ends with .safetensors or .onnx")
+        raise invalid_argument(f"{folder} is no model: it has neither model.safetensors nor an ONNX export")
+    # With links, a stranger's folder could send any file of this machine.
+    repository = _hub_repository(folder)
+    places = [folder, repository / "blobs"] if repository else [folder]
+    for path in paths:
+        if not any(path.resolve().is_relative_to(place) for place in places):
+            advice = "if that file belongs to the model, copy it there"
+            raise invalid_argument(f"{path} is a link to {path.resolve()}, outside the model's folder", advice=advice)
     return sorted((_describe_file(folder, path.relative_to(folder).as_posix()) for path in paths), key=lambda f: f.path)
 
 

@@ -115,15 +115,33 @@ def test_models_come_from_this_machine_only(
     assert photos.add_model("someone/Tiny.Clip").model == "tiny-clip"
     with pytest.raises(errors.AlreadyExistsError, match="another name"):
         photos.add_model(shutil.copytree(TINY / "siglip", tmp_path / "tiny-clip"))
+    with pytest.raises(errors.InvalidArgumentError, match=r"tokenizer\.json is a link to"):
+        photos.add_model(TINY / "siglip")
     damaged = shutil.copytree(TINY / "dinov2", tmp_path / "damaged")
     (damaged / "model.safetensors").write_bytes(b"no weights")
     with pytest.raises(errors.PreconditionError, match="UNUSABLE_MODEL"):
         photos.add_model(damaged)
 
 
+def test_only_the_files_of_the_model_leave_this_machine(tmp_path: Path) -> None:
+    repository = tmp_path / "models--someone--Tiny.CLIP"
+    blobs, snapshot = shutil.copytree(TINY / "clip", repository / "blobs"), repository / "snapshots/c0"
+    snapshot.mkdir(parents=True)
+    names = sorted(path.name for path in blobs.iterdir())
+    for name in names:
+        (snapshot / name).symlink_to(blobs / name)
+    for stray in ("notes.json", "old.safetensors", ".token"):
+        (snapshot / stray).touch()
+    assert [file.path for file in _model_files.describe(snapshot)] == names
+    assert _model_files.name_in_cluster(snapshot) == "tiny-clip"
+
+
 def test_the_names_of_models_are_those_of_the_command() -> None:
     source = (REPOSITORY / "common/src/models.rs").read_text()
     assert dict(re.findall(r'name: "(.+)",\s+repository: "(.+)"', source)) == _model_files.RECOMMENDED
+    listed = (REPOSITORY / "shard/encoder/src/model/layout.rs").read_text().split("#[cfg(test)]")[0]
+    names = re.findall(r'"(?:[\w/]+/)?(\w+\.(?:onnx|json))"', listed)
+    assert len(names) > 20 and [name for name in names if not _model_files._NEEDED.fullmatch(name)] == []
     for given, name in [("x/google/siglip2-base-patch16-224/", "siglip2"), ("_My Model.v2", "my-model-v2"), ("/", "model")]:
         assert _model_files.name_in_cluster(given) == name
 

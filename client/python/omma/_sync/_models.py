@@ -104,15 +104,19 @@ def provide(connection: Connection, model: str | os.PathLike[str], progress: boo
     name, folder = _model_files.name_in_cluster(model), _model_files.own_folder(model)
     listed = connection.call("ModelService/ListModels", pb.ListModelsRequest(), pb.ListModelsResponse)
     known = next((one for one in listed.models if one.name == name), None)
-    if known and not (folder and known.files):
+    # Folders, and repositories of different owners, may have the same name: only their files can tell.
+    if known and not folder and model in (name, _model_files.RECOMMENDED.get(name)):
         return name
     if not folder and model not in _model_files.BUILT_IN:
         folder = _model_files.fetched_folder(model)
     files = _model_files.describe(folder) if folder else []
-    if known:
-        if all(file in files for file in known.files):
-            return name
-        message, advice = f"the cluster has another model that is called {name}", "give the folder another name"
+    for one in listed.models:
+        if files and [*one.files] == files:
+            return one.name
+    # The files of the model that the nodes were started with are not known, so the cluster decides about that one.
+    if known and known.files:
+        message = f"the cluster has a model {name} with other files"
+        advice = f"pass {name!r} to use that one, or give the folder another name"
         raise AlreadyExistsError(message, code="ALREADY_EXISTS", reason="MODEL_EXISTS", advice=advice)
     line = ProgressLine(progress)
     try:
