@@ -5,6 +5,7 @@
 #![allow(clippy::expect_used)]
 
 use std::io::Cursor;
+use std::slice::from_ref;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,7 +36,15 @@ fn encode(c: &mut Criterion) {
             group.throughput(Throughput::Elements(in_flight as u64));
             group.bench_function(BenchmarkId::new(name, in_flight), |b| {
                 b.iter(|| {
-                    let each = || encoder.encode(picture.clone(), Flow::COMMON, Deadline::after(TIMEOUT), false);
+                    let each = || {
+                        encoder.encode(
+                            picture.clone(),
+                            from_ref(encoder.default_model()),
+                            Flow::COMMON,
+                            Deadline::after(TIMEOUT),
+                            false,
+                        )
+                    };
                     let all = futures::future::join_all((0..in_flight).map(|_| each()));
                     runtime.block_on(all).into_iter().for_each(|answer| drop(answer.expect("an embedding")));
                 });

@@ -7,6 +7,7 @@
 use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -36,7 +37,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     let encoder = Encoder::start(config)?;
-    eprintln!("{:?}", encoder.info());
+    eprintln!("{:?}", encoder.default_model().info());
     tokio::runtime::Runtime::new()?.block_on(embed(&encoder, pictures, &out))
 }
 
@@ -48,7 +49,10 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
             let result = match tokio::fs::read(&path).await {
                 Ok(bytes) => {
                     let deadline = Deadline::after(Duration::from_secs(60));
-                    encoder.encode(Bytes::from(bytes), Flow::COMMON, deadline, false).await.map_err(|e| e.to_string())
+                    encoder
+                        .encode(Bytes::from(bytes), from_ref(encoder.default_model()), Flow::COMMON, deadline, false)
+                        .await
+                        .map_err(|e| e.to_string())
                 }
                 Err(error) => Err(error.to_string()),
             };
@@ -58,14 +62,14 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
     while let Some((path, result)) = answers.next().await {
         match result {
             Ok(encoded) => {
-                rows.push(encoded.embedding);
+                rows.push(encoded.embeddings.concat());
                 names.push(path);
             }
             Err(error) => errors.push(format!("{path}\t{error}")),
         }
     }
     let rate = rows.len() as f64 / begin.elapsed().as_secs_f64();
-    write_npy(out, &rows, encoder.info().dimension as usize)?;
+    write_npy(out, &rows, encoder.default_model().info().dimension as usize)?;
     let beside = |extension: &str| PathBuf::from(format!("{}.{extension}", out.display()));
     fs::write(beside("names"), names.join("\n"))?;
     fs::write(beside("errors"), errors.join("\n"))?;

@@ -10,6 +10,7 @@
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -101,7 +102,15 @@ fn compare(encoder: &Encoder, max_batch: usize, pictures: &[Bytes]) -> Result<Va
 
 fn measure(encoder: &Encoder, max_batch: usize, pictures: &[Bytes], thumbnails: bool) -> Result<Value, Failure> {
     let (begin, before) = (Instant::now(), processor_seconds());
-    let encode = |picture: &Bytes| encoder.encode(picture.clone(), Flow::COMMON, Deadline::after(TIMEOUT), thumbnails);
+    let encode = |picture: &Bytes| {
+        encoder.encode(
+            picture.clone(),
+            from_ref(encoder.default_model()),
+            Flow::COMMON,
+            Deadline::after(TIMEOUT),
+            thumbnails,
+        )
+    };
     // Enough to keep decoding and the model busy.
     let all = stream::iter(pictures).map(encode).buffer_unordered(16.max(4 * max_batch)).try_collect();
     let encoded: Vec<Encoded> = tokio::runtime::Runtime::new()?.block_on(all)?;
@@ -110,7 +119,8 @@ fn measure(encoder: &Encoder, max_batch: usize, pictures: &[Bytes], thumbnails: 
     let (counters, count) = (encoder.counters(), encoded.len() as f64);
     let each = |time: fn(&Encoded) -> Duration| encoded.iter().map(time).sum::<Duration>().as_secs_f64() / count;
     let (run, in_run) = (each(|e| e.inference), counters.images as f64 / counters.batches.max(1) as f64);
-    let workers = if encoder.info().device == "cpu" { std::thread::available_parallelism()?.get() } else { 1 };
+    let workers =
+        if encoder.default_model().info().device == "cpu" { std::thread::available_parallelism()?.get() } else { 1 };
     Ok(json!({
         "most": max_batch, "pictures_per_run": in_run, "pictures_per_second": count / took,
         "decode_ms": each(|e| e.decode) * 1e3, "run_ms": run * 1e3, "runs_alone_per_second": workers as f64 * in_run / run,

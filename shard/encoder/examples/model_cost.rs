@@ -4,6 +4,7 @@
 //! `model_cost FOLDER PRECISION` reads `{"pictures": [PATH…], "texts": […]}` from its input, and writes JSON: the embeddings,
 //! seconds until the encoder has started, its resident memory, and the median CPU time and duration of each kind of query.
 
+use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
@@ -26,16 +27,20 @@ async fn main() -> Result<()> {
     let start = json!({ "seconds": begun.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
     let deadline = || Deadline::after(Duration::from_secs(60));
     let pictures = measure(&queries["pictures"], async |path| {
-        Ok(encoder.encode(std::fs::read(path)?.into(), Flow::COMMON, deadline(), false).await?.embedding)
+        Ok(encoder
+            .encode(std::fs::read(path)?.into(), from_ref(encoder.default_model()), Flow::COMMON, deadline(), false)
+            .await?
+            .embeddings
+            .concat())
     });
     let pictures = pictures.await?;
     let texts = measure(&queries["texts"], async |text| {
-        Ok(encoder.embed_text(text, deadline()).await?.embedding.ok_or("no known word")?)
+        Ok(encoder.default_model().embed_text(text, deadline()).await?.embedding.ok_or("no known word")?)
     })
     .await?;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let memory: Vec<_> = status.lines().filter(|line| line.starts_with("VmRSS") || line.starts_with("VmHWM")).collect();
-    let space = &encoder.info().space_id;
+    let space = &encoder.default_model().info().space_id;
     println!("{}", json!({ "space": space, "start": start, "memory": memory, "pictures": pictures, "texts": texts }));
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Turns pictures and texts into embeddings.
 //!
 //! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input) → `inference` (ONNX Runtime), run by the threads
-//! of `pipeline`. `text` embeds texts. `model` reads a model's files, and `transformer` builds graphs from those of publishers.
+//! of `pipeline`. `text` embeds texts. `model` reads a model's files, `transformer` builds graphs from those of publishers,
+//! and `loaded` holds a model's sessions.
 //!
 //! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their vector space.
 
@@ -22,17 +23,21 @@ mod error;
 #[doc(hidden)]
 pub mod fuzzing;
 mod inference;
+mod loaded;
 mod metrics;
 mod model;
+mod os;
 mod picture;
 mod pipeline;
 mod text;
 mod transformer;
 
 pub use inference::device::Device;
+pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
 pub use model::ModelSource;
 pub use model::calibration::{Calibration, ScoreScale};
+pub use model::files::model_files;
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use pipeline::budget::max_picture_memory;
 pub use pipeline::fair_queue::Flow;
@@ -40,23 +45,16 @@ pub use pipeline::{Encoded, EncoderCounters};
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding};
 pub use transformer::{Precision, check_architecture};
 
-use error::{no_thread, unusable_model};
 use inference::runtime::{self, Runtime};
-use inference::session::{Execution, PictureSession};
-use model::{Model, OnnxGraph};
-use pipeline::{Infer, Pipeline};
-use text::TextEncoder;
-
-/// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
-const CUDA_BATCH: usize = 32;
-/// Most cores that share one picture or text of a transformer. So a lone query is quick, and the weights are in memory once
-/// for all of these cores.
-const CORES_PER_TRANSFORMER: usize = 8;
+use model::Model;
+use model::footprint::Footprint;
+use pipeline::budget::Budget;
+use pipeline::{Pipeline, Purpose};
 
 /// Configuration of an encoder.
 #[derive(Debug, Clone)]
 pub struct EncoderConfig {
-    /// The model. Default: the built-in one.
+    /// The default model. Default: the built-in one.
     pub model: ModelSource,
     /// Device that runs the model. Default: a usable GPU, else the CPU.
     pub device: Device,
@@ -110,38 +108,20 @@ impl Default for EncoderConfig {
     }
 }
 
-/// Description of an encoder, for logs and for the vector space check.
-#[derive(Debug, Clone, PartialEq)]
-pub struct EncoderInfo {
-    /// The model's name.
-    pub model: String,
-    /// Identifier of the vector space: a digest of model, preprocessing, readout of the output, and dimension.
-    pub space_id: String,
-    /// Dimension of the embeddings.
-    pub dimension: u32,
-    /// Device in use: `cpu` or `cuda:N`.
-    pub device: String,
-    /// Path of the ONNX Runtime library in use.
-    pub runtime: String,
-    /// Identifier of the text tower in use: a digest of its graph, its tokenizer and its text settings. Empty if the
-    /// model has none. Not part of the vector space.
-    pub text_tower: String,
-    /// What the model's scores mean. Not part of the vector space.
-    pub calibration: Calibration,
-}
-
-/// A running encoder. Clones share it; its threads end when the last clone is dropped.
+/// Decodes pictures for any number of models. Clones share it; its threads end when the last clone is dropped.
 #[derive(Clone)]
 pub struct Encoder(Arc<Inner>);
 
 struct Inner {
-    info: EncoderInfo,
-    pipeline: Pipeline,
-    texts: TextEncoder,
+    config: EncoderConfig,
+    runtime: Runtime,
+    default_model: LoadedModel,
+    requests: Pipeline,
+    jobs: Pipeline,
 }
 
 impl Encoder {
-    /// Loads the runtime library and the model, runs the model once as a test and starts the threads. Blocks for up to
+    /// Loads the runtime library and `config.model`, runs the model once as a test and starts the threads. Blocks for up to
     /// some seconds.
     ///
     /// # Errors
@@ -149,73 +129,68 @@ impl Encoder {
     pub fn start(mut config: EncoderConfig) -> Result<Self, ApiError> {
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let (cpu_workers, threads) = share_cores(cores, config.workers, matches!(model.graph, OnnxGraph::Built(..)));
-        let mut how = Execution { device: config.device, threads, precision: config.precision };
-        let (first, dimension, texts) = open_towers(&runtime, &model, &mut how)?;
-        config.device = how.device;
-        let info = EncoderInfo {
-            space_id: model.space_id(&first.readout.canonical(), dimension),
-            dimension,
-            device: config.device.to_string(),
-            runtime: runtime.path.display().to_string(),
-            text_tower: if let TextEncoder::Tower(tower) = &texts { tower.name.clone() } else { String::new() },
-            model: model.name.clone(),
-            calibration: Calibration::of(&model).map_err(|problem| unusable_model(&model.name, problem))?,
-        };
-        tracing::info!(
-            model = info.model,
-            space = info.space_id,
-            device = info.device,
-            runtime = info.runtime,
-            text_tower = info.text_tower,
-            "encoder"
-        );
-        let (workers, max_batch) = if config.device == Device::Cpu { (cpu_workers, 1) } else { (1, CUDA_BATCH) };
-        let or_default = |given: usize, default: usize| if given == 0 { default } else { given };
-        config.decode_threads = or_default(config.decode_threads, cores);
-        config.workers = or_default(config.workers, workers);
-        config.max_batch = if first.input.one_at_a_time { 1 } else { or_default(config.max_batch, max_batch) };
-        config.waiting_bytes = config.waiting_bytes.max(config.max_picture_bytes);
-        let mut workers: Vec<Box<dyn Infer>> = vec![Box::new(first)];
-        for session in open_others(&runtime, &model, how, config.workers)? {
-            workers.push(Box::new(session));
+        if config.decode_threads == 0 {
+            config.decode_threads = cores();
         }
-        let pipeline = Pipeline::start(config, model.preprocessing, dimension as usize, workers)?;
-        Ok(Self(Arc::new(Inner { info, pipeline, texts })))
+        config.waiting_bytes = config.waiting_bytes.max(config.max_picture_bytes);
+        let budget = Arc::new(Budget::new(config.decode_memory));
+        let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
+        // The pictures of jobs are thumbnails.
+        let for_jobs = EncoderConfig { waiting_bytes: config.max_picture_bytes, ..config.clone() };
+        let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;
+        let default_model = LoadedModel::open(model, &runtime, &config, [&requests, &jobs])?;
+        Ok(Self(Arc::new(Inner { config, runtime, default_model, requests, jobs })))
     }
 
-    /// Describes the encoder.
-    pub fn info(&self) -> &EncoderInfo {
-        &self.0.info
+    /// The model that it was started with.
+    pub fn default_model(&self) -> &LoadedModel {
+        &self.0.default_model
     }
 
-    /// Embeds a text of at most [`MAX_TEXT_BYTES`] bytes in the vector space of the pictures. With a text tower this
-    /// takes about as long as a picture, with the built-in word table less than a millisecond.
+    /// Loads and tests another model. If that is the default model, it is not loaded again. Blocks for up to some seconds.
     ///
     /// # Errors
-    /// If the text is unusable, the text tower is missing, overloaded or failed, or `deadline` has passed.
-    pub async fn embed_text(&self, text: &str, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
-        self.0.texts.embed(text, deadline).await
+    /// If the model cannot be used.
+    pub fn load(&self, source: &ModelSource) -> Result<LoadedModel, ApiError> {
+        let (Inner { config, runtime, default_model, requests, jobs }, model) = (&*self.0, Model::read(source)?);
+        if model.is_same_space(&default_model.0.model) {
+            return Ok(default_model.clone());
+        }
+        model.check_text_files()?;
+        let loaded = LoadedModel::open(model, runtime, config, [requests, jobs]);
+        os::return_free_memory();
+        loaded
     }
 
-    /// Number of pictures in the encoder, and its limit.
+    /// Estimates the most memory that [`Encoder::load`] and the loaded model would take, in bytes. Blocks.
+    ///
+    /// # Errors
+    /// If the model's files are unusable.
+    pub fn memory_needed(&self, source: &ModelSource) -> Result<u64, ApiError> {
+        let (config, footprint) = (&self.0.config, Footprint::of(source, &self.0.config)?);
+        // The sizes come first, since reading a model takes memory itself.
+        let may_be_default = Footprint::of(&config.model, config).is_ok_and(|own| own.pictures == footprint.pictures);
+        let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().0.model);
+        Ok(if is_default { 0 } else { footprint.peak(cores(), config.workers) })
+    }
+
+    /// Number of pictures of requests in the encoder, and its limit.
     pub fn occupancy(&self) -> (usize, usize) {
-        self.0.pipeline.occupancy()
+        self.0.requests.occupancy()
     }
 
-    /// Counters since the start.
+    /// Counters since the start, of all models, and of requests and jobs together.
     pub fn counters(&self) -> EncoderCounters {
-        self.0.pipeline.counters()
+        self.0.requests.counters() + self.0.jobs.counters()
     }
 
     /// Estimated time to encode the pictures that wait in `flow`.
     pub fn backlog(&self, flow: Flow) -> Duration {
-        self.0.pipeline.backlog(flow)
+        self.0.requests.backlog(flow)
     }
 
-    /// Embeds `picture`, whose format is detected from its bytes, and creates a thumbnail of it if `thumbnail` is set.
-    /// It waits in `flow`. Dropping the future cancels the work.
+    /// Decodes `picture` once, embeds it with each of `models`, which may be none, and creates a thumbnail of it if
+    /// `thumbnail` is set. Its format is detected from its bytes. It waits in `flow`. Dropping the future cancels the work.
     ///
     /// # Errors
     /// If the picture cannot be used, or `deadline` passes. `OVERLOADED` if the queue is full, usually at once, but a
@@ -223,53 +198,34 @@ impl Encoder {
     pub async fn encode(
         &self,
         picture: Bytes,
+        models: &[LoadedModel],
         flow: Flow,
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = picture.len()));
-        self.0.pipeline.encode(picture, flow, deadline, thumbnail).instrument(span).await
+        let models = models.iter().map(|model| Arc::clone(&model.0.for_requests.queue)).collect();
+        self.0.requests.encode(picture, models, flow, deadline, thumbnail).instrument(span).await
+    }
+
+    /// Embeds `picture` for a job, with processor time that nothing else wants. Jobs have threads, a queue and sessions of
+    /// their own; the first picture after a pause opens the sessions. Twice as many pictures as cores keep all cores busy.
+    ///
+    /// # Errors
+    /// As [`Encoder::encode`].
+    pub async fn encode_in_background(
+        &self,
+        picture: Bytes,
+        model: &LoadedModel,
+        deadline: Deadline,
+    ) -> Result<Vec<f32>, ApiError> {
+        let models = vec![Arc::clone(&model.0.for_jobs.queue)];
+        Ok(self.0.jobs.encode(picture, models, Flow::COMMON, deadline, false).await?.embeddings.concat())
     }
 }
 
-/// The number of sessions on a CPU, and the threads of each. `workers`: the number that was asked for, or 0.
-fn share_cores(cores: usize, workers: usize, is_transformer: bool) -> (usize, usize) {
-    let usual = if is_transformer { cores.div_ceil(CORES_PER_TRANSFORMER) } else { cores };
-    let workers = if workers == 0 { usual } else { workers };
-    (workers, if is_transformer { (cores / workers).max(1) } else { 1 })
-}
-
-/// Opens and tests the first session for pictures, and the text tower meanwhile: each may take seconds. Also returns the
-/// dimension. [`Device::Auto`] becomes the device in use.
-fn open_towers(
-    runtime: &Runtime,
-    model: &Model,
-    how: &mut Execution,
-) -> Result<(PictureSession, u32, TextEncoder), ApiError> {
-    let asked = *how;
-    let open_texts = move |shares_graph| text::open_tower(runtime, model, asked, shares_graph);
-    std::thread::scope(|scope| {
-        let texts = std::thread::Builder::new().spawn_scoped(scope, move || open_texts(false)).map_err(no_thread)?;
-        let mut first = how.on_usable_device(|how| PictureSession::open(runtime, model, how))?;
-        let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
-        let tower = texts.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        let tower = tower.or_else(|| open_texts(!first.text_inputs.is_empty()));
-        Ok((first, dimension, TextEncoder::new(model, tower, dimension)))
-    })
-}
-
-/// Opens all sessions but the first, in parallel: each takes at least a tenth of a second.
-fn open_others(runtime: &Runtime, model: &Model, how: Execution, all: usize) -> Result<Vec<PictureSession>, ApiError> {
-    std::thread::scope(|scope| {
-        let open = || PictureSession::open(runtime, model, how);
-        let start = |_| std::thread::Builder::new().spawn_scoped(scope, open).map_err(no_thread);
-        let opening = (1..all).map(start).collect::<Result<Vec<_>, _>>()?;
-        let opened = opening.into_iter().map(|thread| match thread.join() {
-            Ok(session) => session,
-            Err(panic) => std::panic::resume_unwind(panic),
-        });
-        opened.collect()
-    })
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 #[cfg(test)]

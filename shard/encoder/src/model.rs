@@ -2,6 +2,8 @@
 
 pub(crate) mod calibration;
 mod exporter_configs;
+pub(crate) mod files;
+pub(crate) mod footprint;
 pub(crate) mod layout;
 mod preprocessor_config;
 pub(crate) mod projection;
@@ -39,16 +41,22 @@ pub enum ModelSource {
 }
 
 impl ModelSource {
+    /// The built-in model of this name.
+    pub fn built_in(name: &str) -> Option<Self> {
+        match name {
+            BUILT_IN_NAME => Some(Self::BuiltIn),
+            COMPACT_NAME => Some(Self::BuiltInCompact),
+            _ => None,
+        }
+    }
+
     /// Parses `--model`: the name of a built-in model, a folder, or the name of a model that `omma model get` has
     /// fetched.
     pub fn named(model: PathBuf) -> Self {
         let fetched = |name: &str| models::folder(name).filter(|folder| !model.exists() && folder.is_dir());
-        match model.to_str() {
-            Some(BUILT_IN_NAME) => Self::BuiltIn,
-            Some(COMPACT_NAME) => Self::BuiltInCompact,
-            Some(name) => Self::Directory(fetched(name).unwrap_or_else(|| model.clone())),
-            None => Self::Directory(model),
-        }
+        let name = model.to_str();
+        name.and_then(Self::built_in)
+            .unwrap_or_else(|| Self::Directory(name.and_then(fetched).unwrap_or_else(|| model.clone())))
     }
 }
 
@@ -151,6 +159,18 @@ impl Model {
     /// Whether it is the built-in model, or a copy of it.
     pub(super) fn is_built_in(&self) -> bool {
         self.digest == blake3::hash(BUILT_IN)
+    }
+
+    /// Refuses a text tower that names files outside its folder. A node that starts with it only does without the tower.
+    pub(super) fn check_text_files(&self) -> Result<(), ApiError> {
+        let texts = self.directory.as_deref().and_then(layout::TextFiles::find);
+        texts.map_or(Ok(()), |texts| weights::files(&texts.graph).map(drop))
+    }
+
+    /// Whether both give the same embeddings of pictures.
+    pub(super) fn is_same_space(&self, other: &Self) -> bool {
+        // The readout and the dimension follow from the graph.
+        self.space_id("", 0) == other.space_id("", 0)
     }
 
     /// The identifier of the vector space: embeddings may only be compared if it is the same. `readout` says which

@@ -1,9 +1,10 @@
-//! The encoding pipeline: one pool of threads decodes pictures, another runs the model on batches across requests.
+//! The encoding pipeline: one pool of threads decodes pictures, and each model has threads that run it on batches across
+//! requests. A picture goes through its models one after the other.
 //!
 //! Each picture holds a permit until it is answered, and permits for its bytes until it is decoded. Permits are taken
 //! without waiting: if none is free, the newest picture of the longest flow is refused, or the new one if no flow is
-//! longer. Only a few decoded pictures wait for inference; the others stay in the first queue, where they can be
-//! refused.
+//! longer. Only a few decoded pictures wait for each model; the others stay in the first queue, where they can be
+//! refused, and where pictures for other models pass them.
 //!
 //! One client occupies at most all decoding threads but one, and one fewer while others are served, so a client that
 //! sends a single picture finds a free thread. If decoding and inference share the CPU cores, this limit counts both:
@@ -11,13 +12,13 @@
 
 pub(crate) mod budget;
 pub(crate) mod fair_queue;
+pub(crate) mod model_queue;
 mod picture;
 mod priority;
 mod wait_estimate;
 mod watchdog;
 mod work;
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -29,13 +30,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use self::picture::{Ticket, Undecoded};
 use self::work::{Shared, spawn};
+use super::EncoderConfig;
 use super::error::{Problem, late, overloaded};
 use super::metrics::{PICTURES, PICTURES_OK};
-use super::picture::preprocess::Preprocessing;
-use super::{Device, EncoderConfig};
 use budget::Budget;
 use fair_queue::{FairQueue, Flow};
-use wait_estimate::WaitEstimate;
+use model_queue::{Counters, ModelQueue};
 use watchdog::Watchdog;
 
 /// Bytes per permit of `waiting_bytes`: a semaphore counts permits in 32 bits.
@@ -48,13 +48,24 @@ const BACKLOG_DIVISOR: u32 = 5;
 pub(super) trait Infer: Send {
     /// `pictures` holds the inputs of `batch` pictures one after the other; returns one vector for each.
     fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem>;
+
+    /// No picture has come for some time.
+    fn rest(&mut self) {}
+}
+
+/// Whose pictures a pipeline encodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Requests,
+    /// Its threads only get the processor time that all others leave.
+    Jobs,
 }
 
 /// An encoded picture.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Encoded {
-    /// Embedding of unit length, in the model's dimension.
-    pub embedding: Vec<f32>,
+    /// For each model, in their order: an embedding of unit length, in the model's dimension.
+    pub embeddings: Vec<Vec<f32>>,
     /// A small JPEG of the picture; empty unless requested.
     pub thumbnail: Bytes,
     /// Names of the colours in the middle of the picture, the most common first.
@@ -63,20 +74,28 @@ pub struct Encoded {
     pub decode: Duration,
     /// Time in the queues before decoding and before inference.
     pub queue: Duration,
-    /// Time for the inference of the picture's whole batch.
+    /// Time for the inference of the picture's whole batch, summed over the models.
     pub inference: Duration,
 }
 
-/// Counters since the start of the encoder.
+/// Counters since the start of the encoder, or since a model was loaded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct EncoderCounters {
-    /// Pictures that went through the model.
+    /// Pictures that went through a model.
     pub images: u64,
-    /// Runs of the model.
+    /// Runs of a model.
     pub batches: u64,
 }
 
-/// The two thread pools. Dropping it stops the threads; waiting pictures get an error.
+impl std::ops::Add for EncoderCounters {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { images: self.images + other.images, batches: self.batches + other.batches }
+    }
+}
+
+/// The threads that decode. Dropping it stops them; waiting pictures get an error.
 pub(super) struct Pipeline {
     shared: Arc<Shared>,
     pictures: Arc<Semaphore>,
@@ -86,45 +105,33 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    /// Starts the threads: one per worker, `decode_threads` + 1 that decode, and the watchdog. `config` has the device
-    /// and the numbers in use, not 0 or [`Device::Auto`]. Embeddings have `dimension` numbers.
-    pub(super) fn start(
-        mut config: EncoderConfig,
-        preprocessing: Preprocessing,
-        dimension: usize,
-        workers: Vec<Box<dyn Infer>>,
-    ) -> Result<Self, ApiError> {
+    /// Starts `decode_threads` + 1 threads that decode, and the watchdog. `config` has the number in use, not 0.
+    pub(super) fn start(mut config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
         config.queue = config.queue.clamp(1, Semaphore::MAX_PERMITS);
         let waiting = config.waiting_bytes.div_ceil(BYTES_PER_PERMIT).min(Semaphore::MAX_PERMITS);
-        let (decode_threads, shared_cores) = (config.decode_threads, config.device == Device::Cpu);
-        let pictures = Arc::new(Semaphore::new(config.queue));
+        let (decode_threads, pictures) = (config.decode_threads, Arc::new(Semaphore::new(config.queue)));
+        // Jobs leave no thread free for one another.
+        let (name, per_client) = match purpose {
+            Purpose::Requests => ("omma-decode", decode_threads),
+            Purpose::Jobs => ("omma-job-decode", usize::MAX),
+        };
         let shared = Arc::new(Shared {
-            preprocessing,
-            dimension,
-            shared_cores,
-            to_decode: FairQueue::new(decode_threads),
-            to_infer: FairQueue::new(usize::MAX),
-            budget: Budget::new(config.decode_memory),
+            purpose,
+            to_decode: FairQueue::new(per_client),
+            budget,
             watchdog: Watchdog::new(config.decode_timeout),
-            max_decoded: workers.len() * config.max_batch,
-            wait_estimate: WaitEstimate::new(decode_threads, workers.len(), shared_cores),
             config,
-            images: AtomicU64::new(0),
-            batches: AtomicU64::new(0),
+            counters: Counters::default(),
         });
         let (stop_watchdog, stopped) = mpsc::channel();
         let waiting_bytes = Arc::new(Semaphore::new(waiting));
         let pipeline = Self { shared: Arc::clone(&shared), pictures, waiting_bytes, _stop_watchdog: stop_watchdog };
         for number in 0..=decode_threads {
             let shared = Arc::clone(&shared);
-            spawn(format!("omma-decode-{number}"), move || shared.decode_loop())?;
+            spawn(format!("{name}-{number}"), move || shared.decode_loop())?;
         }
         let watchdog = Arc::clone(&shared);
-        spawn("omma-decode-watch".to_owned(), move || watchdog.watchdog_loop(&stopped))?;
-        for (number, worker) in workers.into_iter().enumerate() {
-            let shared = Arc::clone(&shared);
-            spawn(format!("omma-infer-{number}"), move || shared.infer_loop(worker))?;
-        }
+        spawn(format!("{name}-watch"), move || watchdog.watchdog_loop(&stopped))?;
         Ok(pipeline)
     }
 
@@ -135,25 +142,26 @@ impl Pipeline {
     }
 
     pub(super) fn counters(&self) -> EncoderCounters {
-        EncoderCounters {
-            images: self.shared.images.load(Ordering::Relaxed),
-            batches: self.shared.batches.load(Ordering::Relaxed),
-        }
+        self.shared.counters.read()
     }
 
     /// Estimated time to encode the pictures that wait in `flow`.
     pub(super) fn backlog(&self, flow: Flow) -> Duration {
-        self.shared.wait_estimate.wait(self.shared.to_decode.waiting(flow))
+        self.shared.to_decode.sum(|first, length| match first.ticket.caller == flow {
+            true => first.ticket.models.iter().map(|model| model.wait_estimate.wait(length)).sum(),
+            false => Duration::ZERO,
+        })
     }
 
     pub(super) async fn encode(
         &self,
         picture: Bytes,
-        flow: Flow,
+        models: Vec<Arc<ModelQueue>>,
+        caller: Flow,
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
-        let encoded = self.encode_uncounted(picture, flow, deadline, thumbnail).await;
+        let encoded = self.encode_uncounted(picture, models, caller, deadline, thumbnail).await;
         match encoded.as_ref().map_err(|error| error.reason) {
             Ok(_) => PICTURES_OK.inc(),
             // The caller counts refused pictures.
@@ -170,10 +178,12 @@ impl Pipeline {
     async fn encode_uncounted(
         &self,
         picture: Bytes,
-        flow: Flow,
+        models: Vec<Arc<ModelQueue>>,
+        caller: Flow,
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
+        let flow = caller.in_lane(models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)));
         let limit = self.shared.config.max_picture_bytes;
         match picture.len() {
             0 => return Err(ApiError::new(Reason::InvalidPicture, "the picture is empty")),
@@ -185,26 +195,30 @@ impl Pipeline {
                 return Err(ApiError::new(Reason::PictureTooLarge, message).with_limit("max-picture-bytes", limit));
             }
             _ if deadline.passed() => return Err(late()),
-            _ if flow.urgent && self.waits_too_long(flow) => return Err(overloaded()),
+            _ if flow.urgent && self.waits_too_long(flow, &models) => return Err(overloaded()),
             _ => {}
         }
         let permit = self.acquire(&self.pictures, 1, flow)?;
         let permits = u32::try_from(picture.len().div_ceil(BYTES_PER_PERMIT)).unwrap_or(u32::MAX);
         let bytes = self.acquire(&self.waiting_bytes, permits, flow)?;
         let (answer, answered) = oneshot::channel();
-        let ticket = Ticket { flow, answer, deadline, thumbnail, trace: TracePoint::here(), _permit: permit };
+        let ticket =
+            Ticket { caller, flow, models, answer, deadline, thumbnail, trace: TracePoint::here(), _permit: permit };
         let undecoded = Undecoded { picture, ticket, queued_at: Instant::now(), _bytes: bytes };
-        self.shared.to_decode.push(flow, undecoded, usize::MAX);
+        self.shared.to_decode.push(flow, undecoded);
         let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
     }
 
-    /// Whether an urgent picture of `flow` would wait longer than its limit.
-    fn waits_too_long(&self, flow: Flow) -> bool {
-        let limit = self.shared.config.urgent_wait;
-        let (ahead, backlog_age) = self.shared.to_decode.forecast(flow);
-        let limit = if backlog_age > limit { limit / BACKLOG_DIVISOR } else { limit };
-        self.shared.wait_estimate.wait(ahead) > limit
+    /// Whether an urgent picture of `flow` would wait longer than its limit. Each model counts the pictures that are for it.
+    fn waits_too_long(&self, flow: Flow, models: &[Arc<ModelQueue>]) -> bool {
+        let (limit, mut wait, mut backlog_age) = (self.shared.config.urgent_wait, Duration::ZERO, Duration::ZERO);
+        for model in models {
+            let competes = |other: &Undecoded| other.ticket.models.iter().any(|theirs| Arc::ptr_eq(theirs, model));
+            let (ahead, age) = self.shared.to_decode.forecast(flow, competes);
+            (wait, backlog_age) = (wait + model.wait_estimate.wait(ahead), age);
+        }
+        wait > if backlog_age > limit { limit / BACKLOG_DIVISOR } else { limit }
     }
 
     /// Takes permits for a picture of `flow`. If none are free, refuses waiting pictures of longer flows.
@@ -222,7 +236,6 @@ impl Pipeline {
 impl Drop for Pipeline {
     fn drop(&mut self) {
         self.shared.to_decode.close();
-        self.shared.to_infer.close();
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests the whole encoder, with the real runtime and the built-in model.
 
 pub(crate) mod malformed;
+mod several_models;
 
 use std::sync::OnceLock;
 
@@ -27,6 +28,14 @@ pub(super) fn deadline() -> Deadline {
     Deadline::after(Duration::from_secs(60))
 }
 
+impl Encoder {
+    /// The embedding of a picture by the default model.
+    pub(crate) async fn embed(&self, picture: Bytes) -> Result<Vec<f32>, ApiError> {
+        let models = [self.default_model().clone()];
+        Ok(self.encode(picture, &models, Flow::COMMON, deadline(), false).await?.embeddings.concat())
+    }
+}
+
 fn picture(seed: u32, format: ImageFormat) -> Bytes {
     let blot = |x: u32, y: u32, k: u32| (((x * k / 7) ^ (y * (k + seed) / 5)) % 256) as u8;
     let image = RgbImage::from_fn(300, 200, |x, y| image::Rgb([blot(x, y, 3), blot(x, y, 5), blot(x, y, 2)]));
@@ -41,7 +50,7 @@ fn cosine(a: &[f32], b: &[f32]) -> f32 {
 
 #[tokio::test]
 async fn the_same_picture_is_near_and_another_is_not() {
-    let encode = |bytes| async { encoder().encode(bytes, Flow::COMMON, deadline(), false).await.unwrap().embedding };
+    let encode = |bytes| async { encoder().embed(bytes).await.unwrap() };
     let png = encode(picture(1, ImageFormat::Png)).await;
     assert_eq!(png.len(), 1280);
     assert!((cosine(&png, &png) - 1.0).abs() < 1e-5);
@@ -56,7 +65,7 @@ async fn similar_pictures_are_near_each_other() {
     let encode = |picture: image::DynamicImage| async move {
         let mut png = std::io::Cursor::new(Vec::new());
         picture.write_to(&mut png, ImageFormat::Png).unwrap();
-        encoder().encode(png.into_inner().into(), Flow::COMMON, deadline(), false).await.unwrap().embedding
+        encoder().embed(png.into_inner().into()).await.unwrap()
     };
     let disc = |x: u32, y: u32| x.abs_diff(50).pow(2) + y.abs_diff(50).pow(2) < 1600;
     let icon = |ink: u8, inside: &dyn Fn(u32, u32) -> bool| {
@@ -79,7 +88,7 @@ async fn similar_pictures_are_near_each_other() {
 #[test]
 fn the_vector_space_keeps_its_identifier() {
     // Stored collections become unusable if this identifier changes: only a new model or preprocessing may change it.
-    let info = encoder().info();
+    let info = encoder().default_model().info();
     assert_eq!((info.space_id.as_str(), info.dimension, info.device.as_str()), (SPACE, 1280, "cpu"));
 }
 
@@ -91,17 +100,21 @@ async fn the_compact_model_has_a_space_of_its_own() {
     encoder();
     let compact = EncoderConfig { model: ModelSource::BuiltInCompact, device: Device::Cpu, workers: 1, ..config() };
     let compact = Encoder::start(compact).unwrap();
-    assert_eq!((compact.info().space_id.as_str(), compact.info().dimension), (COMPACT_SPACE, 512));
+    assert_eq!(
+        (compact.default_model().info().space_id.as_str(), compact.default_model().info().dimension),
+        (COMPACT_SPACE, 512)
+    );
     let (mut near, mut far) = (Vec::new(), Vec::new());
     for encoder in [encoder(), &compact] {
-        let encode = |seed, format| encoder.encode(picture(seed, format), Flow::COMMON, deadline(), false);
+        let encode = |seed, format| encoder.embed(picture(seed, format));
         let (png, bmp) = (encode(1, ImageFormat::Png).await.unwrap(), encode(1, ImageFormat::Bmp).await.unwrap());
-        near.push(cosine(&png.embedding, &bmp.embedding));
-        far.push(cosine(&png.embedding, &encode(9, ImageFormat::Png).await.unwrap().embedding));
+        near.push(cosine(&png, &bmp));
+        far.push(cosine(&png, &encode(9, ImageFormat::Png).await.unwrap()));
     }
     assert!(near.iter().all(|near| *near > 0.9999) && far[1] < far[0], "{near:?} {far:?}");
     let compact = &compact;
-    let embed = |text| async move { compact.embed_text(text, deadline()).await.unwrap().embedding.unwrap() };
+    let embed =
+        |text| async move { compact.default_model().embed_text(text, deadline()).await.unwrap().embedding.unwrap() };
     let (dog, puppy, ship) = (embed("a dog").await, embed("a puppy").await, embed("a ship").await);
     assert!(dog.len() == 512 && cosine(&dog, &puppy) > cosine(&dog, &ship));
 }
@@ -112,27 +125,30 @@ fn a_model_directory_gives_the_same_space() {
     let directory = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/efficientnet-lite0");
     let model = ModelSource::Directory(directory);
     let copy = Encoder::start(EncoderConfig { model, device: Device::Cpu, workers: 1, ..config() }).unwrap();
-    assert_eq!(copy.info().space_id, encoder().info().space_id);
+    assert_eq!(copy.default_model().info().space_id, encoder().default_model().info().space_id);
 }
 
 #[tokio::test]
 async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
-    let found = encoder().embed_text("a dog", deadline()).await.unwrap();
+    let found = encoder().default_model().embed_text("a dog", deadline()).await.unwrap();
     assert_eq!((found.embedding.unwrap().len(), found.unknown.len()), (1280, 0));
     let long = "dog ".repeat(250);
-    assert!(encoder().embed_text(&long, deadline()).await.is_ok());
-    let error = encoder().embed_text(&(long + "."), deadline()).await.unwrap_err();
+    assert!(encoder().default_model().embed_text(&long, deadline()).await.is_ok());
+    let error = encoder().default_model().embed_text(&(long + "."), deadline()).await.unwrap_err();
     assert_eq!(error.message, "the text has 1001 bytes; at most 1000 are accepted");
     let other = start("batch1.onnx").unwrap();
-    let error = other.embed_text("a dog", deadline()).await.unwrap_err();
-    assert!(error.message.contains("has no text tower") && other.info().text_tower.is_empty(), "{error}");
+    let error = other.default_model().embed_text("a dog", deadline()).await.unwrap_err();
+    assert!(
+        error.message.contains("has no text tower") && other.default_model().info().text_tower.is_empty(),
+        "{error}"
+    );
 }
 
 #[test]
 fn unavailable_devices() {
     encoder();
     let auto = Encoder::start(EncoderConfig { device: Device::Auto, workers: 1, ..config() }).unwrap();
-    assert_eq!(auto.info().device, "cpu", "the library of the CPU package has no CUDA");
+    assert_eq!(auto.default_model().info().device, "cpu", "the library of the CPU package has no CUDA");
     let cuda = Encoder::start(EncoderConfig { device: Device::Cuda(0), workers: 1, ..config() }).err().unwrap();
     assert!(cuda.message.contains("cannot run on cuda:0"), "{cuda}");
 }
@@ -193,8 +209,8 @@ async fn each_kind_of_output_is_read() {
         ("towers.onnx", 3, 0.242_54),
     ] {
         let encoder = start(graph).unwrap();
-        assert_eq!(encoder.info().dimension, dimension, "{graph}");
-        let embedding = encoder.encode(small_picture(), Flow::COMMON, deadline(), false).await.unwrap().embedding;
+        assert_eq!(encoder.default_model().info().dimension, dimension, "{graph}");
+        let embedding = encoder.embed(small_picture()).await.unwrap();
         assert!((embedding[0] - first_of_red).abs() < 1e-4, "{graph}: {embedding:?}");
     }
 }
@@ -209,7 +225,6 @@ fn errors_of_unusable_models() {
 
 #[tokio::test]
 async fn an_infinite_output_is_an_error() {
-    let error =
-        start("infinite.onnx").unwrap().encode(small_picture(), Flow::COMMON, deadline(), false).await.unwrap_err();
+    let error = start("infinite.onnx").unwrap().embed(small_picture()).await.unwrap_err();
     assert!(error.message.contains("the model's output"), "{error}");
 }

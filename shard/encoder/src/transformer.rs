@@ -20,6 +20,7 @@ pub(crate) use graph::{BuiltGraph, WEIGHTS_FILE};
 use layers::Layers;
 pub use quantize::Precision;
 use safetensors::Tensors;
+pub(crate) use safetensors::weight_files;
 pub(crate) use texts::TokenTable;
 
 use super::error::{Problem, unreadable};
@@ -77,6 +78,12 @@ impl Transformer {
         hasher.update(settings.canonical(self.architecture()).as_bytes());
         self.tensors.hash(is_used, &mut hasher)?;
         Ok(hasher.finalize())
+    }
+
+    /// Numbers in the graph for pictures, and in that for texts.
+    pub(crate) fn weight_counts(&self) -> [u64; 2] {
+        let of_texts = |name: &str| name.starts_with("text_") && name != texts::TOKENS;
+        [self.tensors.count(|name| !name.starts_with("text_")), self.tensors.count(of_texts)]
     }
 
     /// Reads the weights of a tower, and builds its graph. Blocks.

@@ -102,6 +102,33 @@ impl Infer for PictureSession {
     }
 }
 
+/// A session that is only open while it is used. Its threads get the priority of the thread that uses it.
+pub(crate) struct LazySession {
+    pub runtime: Runtime,
+    pub model: Arc<Model>,
+    pub how: Execution,
+    pub open: Option<PictureSession>,
+}
+
+impl Infer for LazySession {
+    fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        let Self { runtime, model, how, open } = self;
+        if let Some(session) = open {
+            return session.run(pictures, batch);
+        }
+        if model.graph.digest(&model.name)? != model.digest {
+            return Err(format!("the files of the model {} have changed: restart the node", model.name).into());
+        }
+        open.insert(PictureSession::open(runtime, model, *how)?).run(pictures, batch)
+    }
+
+    fn rest(&mut self) {
+        if self.open.take().is_some() {
+            crate::os::return_free_memory();
+        }
+    }
+}
+
 /// Where and how a session runs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Execution {

@@ -33,6 +33,21 @@ pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
     Ok(hasher.finalize())
 }
 
+/// The graph and the files that [`digest`] reads with it.
+pub(crate) fn files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
+    let named = named_files(graph, &fs::read(graph).map_err(unreadable(graph))?)?;
+    Ok(named.into_iter().chain(conventional_files(graph)?).chain([graph.to_owned()]).collect())
+}
+
+/// Bytes of a graph and its external weights. A large graph is not read: only its files with the usual names count.
+pub(crate) fn size(graph: &Path) -> Result<u64, ApiError> {
+    const MAX_READ_BYTES: u64 = 64 << 20;
+    let size = |path: &Path| path.metadata().map(|file| file.len()).map_err(unreadable(path));
+    let mut all = if size(graph)? <= MAX_READ_BYTES { files(graph)? } else { conventional_files(graph)? };
+    all.insert(graph.to_owned());
+    all.iter().map(|path| size(path)).sum()
+}
+
 fn add_file(hasher: &mut blake3::Hasher, path: &Path) -> Result<(), ApiError> {
     File::open(path).and_then(|file| hasher.update_reader(file).map(drop)).map_err(unreadable(path))
 }

@@ -8,7 +8,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// How long a client counts as active after it was served.
 const ACTIVE_TIME: Duration = Duration::from_secs(1);
@@ -25,14 +25,18 @@ pub struct Flow {
 impl Flow {
     /// The flow for callers that do not distinguish clients.
     pub const COMMON: Self = Self { client: 0, urgent: false };
+
+    /// The part of this flow that is for one set of models, which `lane` identifies. It counts as a client of its own, so
+    /// pictures that wait for a slow model take no turns from those for a quick one.
+    pub(super) fn in_lane(self, lane: u64) -> Self {
+        Self { client: self.client ^ lane, ..self }
+    }
 }
 
 pub(crate) struct FairQueue<T> {
     state: Mutex<State<T>>,
     /// Signals new entries, finished entries and the end of the queue.
     changed: Condvar,
-    /// Signals that entries were taken.
-    taken: Condvar,
     /// Most entries of one client in progress at once.
     max_per_client: usize,
 }
@@ -87,14 +91,14 @@ struct FlowEntries<T> {
 impl<T> State<T> {
     /// Takes the next entry, if one may be taken. At most `max_per_client` entries of one client are in progress; one
     /// fewer, but at least one, if other clients are active.
-    fn take(&mut self, max_per_client: usize, now: Instant) -> Option<(Flow, T)> {
+    fn take(&mut self, max_per_client: usize, now: Instant, is_ready: &impl Fn(&T) -> bool) -> Option<(Flow, T)> {
         let candidate = |(at, waiting): (usize, &FlowEntries<T>)| {
             let limit = match self.served.others_active(waiting.flow.client, now) {
                 true => max_per_client.saturating_sub(1).max(1),
                 false => max_per_client,
             };
             let busy = self.busy(waiting.flow);
-            (busy < limit).then_some((busy, at))
+            (busy < limit && waiting.entries.front().is_some_and(is_ready)).then_some((busy, at))
         };
         let (_, at) = self.flows.iter().enumerate().filter_map(candidate).min()?;
         let mut waiting = self.flows.remove(at)?;
@@ -126,14 +130,12 @@ impl<T> FairQueue<T> {
     pub(crate) fn new(max_per_client: usize) -> Self {
         let (flows, in_progress, served) = (VecDeque::new(), HashMap::new(), LastServed::default());
         let state = Mutex::new(State { flows, in_progress, served, closed: false });
-        Self { state, changed: Condvar::new(), taken: Condvar::new(), max_per_client }
+        Self { state, changed: Condvar::new(), max_per_client }
     }
 
-    /// Adds `entry` at the end of `flow`. Blocks while `max_waiting` or more entries wait and `flow` is not empty.
-    /// Drops the entry if the queue is closed.
-    pub(crate) fn push(&self, flow: Flow, entry: T, max_waiting: usize) {
+    /// Adds `entry` at the end of `flow`. Drops it if the queue is closed.
+    pub(crate) fn push(&self, flow: Flow, entry: T) {
         let mut state = self.state.lock();
-        self.taken.wait_while(&mut state, |s| s.all_waiting() >= max_waiting && s.waiting(flow) > 0 && !s.closed);
         if state.closed {
             return;
         }
@@ -145,35 +147,77 @@ impl<T> FairQueue<T> {
         self.changed.notify_one();
     }
 
+    /// Whether fewer than `max_waiting` entries wait, or none of `flow`.
+    pub(crate) fn has_room(&self, flow: Flow, max_waiting: usize) -> bool {
+        let state = self.state.lock();
+        state.all_waiting() < max_waiting || state.waiting(flow) == 0
+    }
+
     /// Waits for an entry and takes up to `most`; if there are fewer, waits up to `batch_wait` for more. Each entry is
     /// in progress until [`FairQueue::done`]. `None` once the queue is closed.
     pub(crate) fn pop(&self, most: usize, batch_wait: Duration) -> Option<Vec<(Flow, T)>> {
-        let mut state = self.state.lock();
+        self.pop_ready(most, batch_wait, |_| true)
+    }
+
+    /// Like [`FairQueue::pop`], but passes over a flow while its first entry is not ready. [`FairQueue::wake`] says that this
+    /// may have changed.
+    pub(crate) fn pop_ready(
+        &self,
+        most: usize,
+        batch_wait: Duration,
+        is_ready: impl Fn(&T) -> bool,
+    ) -> Option<Vec<(Flow, T)>> {
+        self.pop_locked(self.state.lock(), most, batch_wait, is_ready)
+    }
+
+    fn pop_locked(
+        &self,
+        mut state: MutexGuard<'_, State<T>>,
+        most: usize,
+        batch_wait: Duration,
+        is_ready: impl Fn(&T) -> bool,
+    ) -> Option<Vec<(Flow, T)>> {
         let first = loop {
             if state.closed {
                 return None;
             }
-            match state.take(self.max_per_client, Instant::now()) {
+            match state.take(self.max_per_client, Instant::now(), &is_ready) {
                 Some(first) => break first,
                 None if state.flows.is_empty() => self.changed.wait(&mut state),
-                // All clients with entries are at their limit, which rises when the others are no longer active.
+                // A client's limit rises when the others are no longer active.
                 None => drop(self.changed.wait_for(&mut state, ACTIVE_TIME)),
             }
         };
         let (mut batch, end) = (vec![first], Instant::now() + batch_wait);
         while batch.len() < most && !state.closed {
-            match state.take(self.max_per_client, Instant::now()) {
+            match state.take(self.max_per_client, Instant::now(), &is_ready) {
                 Some(next) => batch.push(next),
                 None if batch_wait.is_zero() || self.changed.wait_until(&mut state, end).timed_out() => break,
                 None => {}
             }
         }
-        self.taken.notify_all();
         // This thread may have consumed wake-ups for others while it waited for a full batch.
         if !state.flows.is_empty() {
             self.changed.notify_one();
         }
         Some(batch)
+    }
+
+    /// Like [`FairQueue::pop`] for a queue without a limit per client, but returns no entries if none comes within `time`.
+    pub(crate) fn pop_within(&self, time: Duration, most: usize, batch_wait: Duration) -> Option<Vec<(Flow, T)>> {
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| state.flows.is_empty() && !state.closed, time);
+        match state.flows.is_empty() && !state.closed {
+            true => Some(Vec::new()),
+            false => self.pop_locked(state, most, batch_wait, |_| true),
+        }
+    }
+
+    /// Lets a waiting [`FairQueue::pop_ready`] look again.
+    pub(crate) fn wake(&self) {
+        if !self.state.lock().flows.is_empty() {
+            self.changed.notify_one();
+        }
     }
 
     /// Marks a taken entry of `flow` as done.
@@ -191,8 +235,8 @@ impl<T> FairQueue<T> {
     }
 
     /// What a new entry of `flow` finds: most entries that would be served before it, and how long its flow has not
-    /// been empty (zero if it is).
-    pub(crate) fn forecast(&self, flow: Flow) -> (usize, Duration) {
+    /// been empty (zero if it is). Other flows only count if their first entry `competes` with it.
+    pub(crate) fn forecast(&self, flow: Flow, competes: impl Fn(&T) -> bool) -> (usize, Duration) {
         let state = self.state.lock();
         let backlog = state.flows.iter().find(|waiting| waiting.flow == flow);
         let (own, age) =
@@ -200,14 +244,16 @@ impl<T> FairQueue<T> {
         let position = own + state.busy(flow) + 1;
         let ahead_in = |waiting: &FlowEntries<T>| match waiting.flow == flow {
             true => own,
+            false if !waiting.entries.front().is_some_and(&competes) => 0,
             false => waiting.entries.len().min(position.saturating_sub(state.busy(waiting.flow))),
         };
         (state.flows.iter().map(ahead_in).sum(), age)
     }
 
-    /// Number of entries that wait in `flow`.
-    pub(crate) fn waiting(&self, flow: Flow) -> usize {
-        self.state.lock().waiting(flow)
+    /// The sum of `cost` over all flows. It gets a flow's first entry and its length.
+    pub(crate) fn sum<S: std::iter::Sum>(&self, cost: impl Fn(&T, usize) -> S) -> S {
+        let of_flow = |waiting: &FlowEntries<T>| Some(cost(waiting.entries.front()?, waiting.entries.len()));
+        self.state.lock().flows.iter().filter_map(of_flow).sum()
     }
 
     /// Takes the newest entry of the longest flow if that has at least two entries more than `flow`: makes room for
@@ -228,7 +274,6 @@ impl<T> FairQueue<T> {
             std::mem::take(&mut state.flows)
         };
         self.changed.notify_all();
-        self.taken.notify_all();
         drop(dropped);
     }
 }

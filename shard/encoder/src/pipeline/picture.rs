@@ -1,5 +1,6 @@
 //! The pictures in the queues of the pipeline, and their callers.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -10,11 +11,17 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::Encoded;
 use super::fair_queue::Flow;
+use super::model_queue::ModelQueue;
+use super::work::Shared;
 use crate::error::late;
 
 /// The request for one picture, through which its caller is answered.
 pub(super) struct Ticket {
+    /// The caller's flow, and the lane of it in which the picture waits.
+    pub(super) caller: Flow,
     pub(super) flow: Flow,
+    /// The models, through which the picture goes in this order.
+    pub(super) models: Vec<Arc<ModelQueue>>,
     pub(super) answer: oneshot::Sender<Result<Encoded, ApiError>>,
     pub(super) deadline: Deadline,
     /// Whether a thumbnail is requested.
@@ -33,12 +40,32 @@ pub(super) struct Undecoded {
 
 /// A picture that waits for inference.
 pub(super) struct Decoded {
-    /// The model's input.
-    pub(super) input: Vec<f32>,
-    /// The answer, still without an embedding.
+    /// The input of each model; empty once it is used.
+    pub(super) inputs: Vec<Vec<f32>>,
+    /// The answer, with the embeddings of the models so far.
     pub(super) encoded: Encoded,
     pub(super) ticket: Ticket,
     pub(super) queued_at: Instant,
+    pub(super) _turn: Option<Turn>,
+}
+
+/// While this exists, a decoded picture still counts among those that its client has in progress.
+pub(super) struct Turn(pub(super) Arc<Shared>, pub(super) Flow);
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.0.to_decode.done(self.1);
+    }
+}
+
+impl Decoded {
+    /// Queues the picture for its next model, or answers if there is none.
+    pub(super) fn pass_on(self) {
+        match self.ticket.models.get(self.encoded.embeddings.len()).cloned() {
+            Some(model) => model.waiting.push(self.ticket.flow, self),
+            None => self.ticket.answer(Ok(self.encoded)),
+        }
+    }
 }
 
 impl Ticket {

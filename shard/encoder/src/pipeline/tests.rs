@@ -4,8 +4,12 @@ use image::{ImageFormat, RgbImage};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
+use super::model_queue::{ModelSetup, Workers};
 use super::*;
-use crate::picture::preprocess::{Filter, Resize};
+use crate::Device;
+use crate::picture::preprocess::{Filter, Preprocessing, Resize};
+
+mod several_models;
 
 /// Answers `[mean of the picture, 1]`, after a pause; remembers the sizes of its batches.
 #[derive(Clone, Default)]
@@ -58,11 +62,43 @@ fn config() -> EncoderConfig {
     }
 }
 
-fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<Pipeline> {
-    let resize = Some(Resize::Exact { width: 8, height: 8 });
-    let (factor, mean, std) = (1.0, [0.0; 3], [1.0; 3]);
-    let preprocessing = Preprocessing { resize, filter: Filter::Bicubic, crop: None, factor, mean, std };
-    Arc::new(Pipeline::start(config, preprocessing, 2, workers).unwrap())
+/// A pipeline with one model.
+struct WithModel {
+    pipeline: Pipeline,
+    model: Workers,
+}
+
+impl std::ops::Deref for WithModel {
+    type Target = Pipeline;
+
+    fn deref(&self) -> &Pipeline {
+        &self.pipeline
+    }
+}
+
+impl WithModel {
+    async fn encode(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<Encoded, ApiError> {
+        self.pipeline.encode(picture, vec![self.model.queue.clone()], flow, deadline, false).await
+    }
+
+    fn undecoded(&self) -> usize {
+        self.shared.to_decode.sum(|_, length| length)
+    }
+}
+
+/// Adds a model whose input is the picture's values times `factor`.
+fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Workers {
+    let (resize, config) = (Some(Resize::Exact { width: 8, height: 8 }), &pipeline.shared.config);
+    let preprocessing =
+        Preprocessing { resize, filter: Filter::Bicubic, crop: None, factor, mean: [0.0; 3], std: [1.0; 3] };
+    let (max_batch, shared_cores) = (config.max_batch, config.device == Device::Cpu);
+    Workers::start(pipeline, ModelSetup { preprocessing, dimension: 2, max_batch, shared_cores }, workers).unwrap()
+}
+
+fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<WithModel> {
+    let budget = Arc::new(Budget::new(config.decode_memory));
+    let pipeline = Pipeline::start(config, Purpose::Requests, budget).unwrap();
+    Arc::new(WithModel { model: model(&pipeline, 1.0, workers), pipeline })
 }
 
 fn reason(answer: &Result<Encoded, ApiError>) -> Option<Reason> {
@@ -90,9 +126,9 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
     for gray in 1..=50u8 {
         let pipeline = Arc::clone(&pipeline);
         calls.spawn(async move {
-            let encoded = pipeline.encode(picture(gray), Flow::COMMON, soon(), false).await.unwrap();
+            let encoded = pipeline.encode(picture(gray), Flow::COMMON, soon()).await.unwrap();
             let mean = f32::from(gray + 50);
-            assert!((encoded.embedding[0] - mean / mean.hypot(1.0)).abs() < 1e-6, "{gray}: {encoded:?}");
+            assert!((encoded.embeddings[0][0] - mean / mean.hypot(1.0)).abs() < 1e-6, "{gray}: {encoded:?}");
         });
     }
     calls.join_all().await;
@@ -109,16 +145,16 @@ async fn a_full_queue_refuses_at_once_and_recovers() {
     let mut calls = JoinSet::new();
     for _ in 0..2 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(9), Flow::COMMON, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(9), Flow::COMMON, soon()).await });
     }
     while pipeline.occupancy().0 < 2 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let refused = pipeline.encode(picture(9), Flow::COMMON, soon(), false).await;
+    let refused = pipeline.encode(picture(9), Flow::COMMON, soon()).await;
     assert_eq!(reason(&refused), Some(Reason::Overloaded));
     drop(release);
     assert!(calls.join_all().await.iter().all(Result::is_ok));
-    assert!(pipeline.encode(picture(9), Flow::COMMON, soon(), false).await.is_ok());
+    assert!(pipeline.encode(picture(9), Flow::COMMON, soon()).await.is_ok());
 }
 
 #[tokio::test]
@@ -131,10 +167,10 @@ async fn waiting_bytes_are_bounded_too() {
     let held = pipeline.waiting_bytes.available_permits();
     assert_eq!(held, (16 * bytes).div_ceil(1024));
     let all = Arc::clone(&pipeline.waiting_bytes).try_acquire_many_owned(held as u32).unwrap();
-    let refused = pipeline.encode(picture(1), Flow::COMMON, soon(), false).await;
+    let refused = pipeline.encode(picture(1), Flow::COMMON, soon()).await;
     assert_eq!(reason(&refused), Some(Reason::Overloaded));
     drop(all);
-    assert!(pipeline.encode(picture(1), Flow::COMMON, soon(), false).await.is_ok());
+    assert!(pipeline.encode(picture(1), Flow::COMMON, soon()).await.is_ok());
 }
 
 #[tokio::test]
@@ -145,31 +181,30 @@ async fn pictures_without_a_caller_are_not_encoded() {
     let pipeline = pipeline(config, vec![Box::new(Blocked(held))]);
     let first = {
         let pipeline = Arc::clone(&pipeline);
-        tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon(), false).await })
+        tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon()).await })
     };
     while pipeline.occupancy().0 == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // Both wait behind the first: the deadline of one passes, the caller of the other goes away.
-    let late = pipeline.encode(picture(2), Flow::COMMON, Deadline::after(Duration::from_millis(20)), false).await;
+    let late = pipeline.encode(picture(2), Flow::COMMON, Deadline::after(Duration::from_millis(20))).await;
     assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
-    let gone =
-        tokio::time::timeout(Duration::from_millis(20), pipeline.encode(picture(3), Flow::COMMON, soon(), false)).await;
+    let gone = tokio::time::timeout(Duration::from_millis(20), pipeline.encode(picture(3), Flow::COMMON, soon())).await;
     assert!(gone.is_err());
     drop(release);
     assert!(first.await.unwrap().is_ok());
-    assert!(pipeline.encode(picture(4), Flow::COMMON, soon(), false).await.is_ok());
+    assert!(pipeline.encode(picture(4), Flow::COMMON, soon()).await.is_ok());
     assert_eq!(pipeline.counters().batches, 2, "the first and the last");
     let passed = Deadline::after(Duration::ZERO);
-    let late = pipeline.encode(picture(5), Flow::COMMON, passed, false).await;
+    let late = pipeline.encode(picture(5), Flow::COMMON, passed).await;
     assert_eq!(reason(&late), Some(Reason::DeadlineExceeded));
 }
 
 #[tokio::test]
 async fn bad_pictures_and_bad_models_cause_one_error() {
     let pipeline_of = |run| pipeline(config(), vec![Box::new(Broken(run))]);
-    let run = |pipeline: Arc<Pipeline>, bytes: Bytes| async move {
-        pipeline.encode(bytes, Flow::COMMON, soon(), false).await.unwrap_err()
+    let run = |pipeline: Arc<WithModel>, bytes: Bytes| async move {
+        pipeline.encode(bytes, Flow::COMMON, soon()).await.unwrap_err()
     };
     let good = pipeline(config(), vec![Box::new(Mean::default())]);
     for (bytes, told) in [(&b"no picture"[..], "not a picture of a known format"), (b"", "is empty")] {
@@ -179,7 +214,7 @@ async fn bad_pictures_and_bad_models_cause_one_error() {
     let error = run(Arc::clone(&good), vec![7u8; 100_001].into()).await;
     assert_eq!(error.reason, Reason::PictureTooLarge);
     assert_eq!(error.metadata, [("limit_name", "max-picture-bytes".to_owned()), ("limit", "100000".to_owned())]);
-    assert!(good.encode(picture(1), Flow::COMMON, soon(), false).await.is_ok());
+    assert!(good.encode(picture(1), Flow::COMMON, soon()).await.is_ok());
 
     let nan = run(pipeline_of(|| Ok(vec![vec![f32::NAN, 1.0]])), picture(1)).await;
     assert!(nan.reason == Reason::Internal && nan.message.contains("the model's output"), "{nan}");
@@ -197,12 +232,12 @@ async fn stopping_answers_all_callers() {
     let calls: Vec<_> = (0..3)
         .map(|_| {
             let pipeline = Arc::clone(&pipeline);
-            tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon(), false).await })
+            tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon()).await })
         })
         .collect();
     tokio::time::sleep(Duration::from_millis(200)).await;
     pipeline.shared.to_decode.close();
-    pipeline.shared.to_infer.close();
+    pipeline.model.queue.waiting.close();
     let mut stopped = 0;
     for call in calls {
         stopped += usize::from(reason(&call.await.unwrap()) == Some(Reason::ShuttingDown));
@@ -220,11 +255,11 @@ async fn a_flood_of_one_client_leaves_room_for_another() {
     let mut calls = JoinSet::new();
     for _ in 0..16 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
     }
     tokio::time::sleep(Duration::from_millis(30)).await;
     let before = batches.lock().len();
-    assert!(pipeline.encode(picture(2), polite, soon(), false).await.is_ok());
+    assert!(pipeline.encode(picture(2), polite, soon()).await.is_ok());
     // It does not wait for all of the flood.
     let ahead = batches.lock().len() - before;
     assert!(ahead < 13, "{ahead}");
@@ -240,15 +275,15 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
     }
-    // One is in inference, one waits for it, and two occupy the threads that the flood may use.
-    while pipeline.shared.to_decode.waiting(flood) == 0 || pipeline.shared.to_decode.waiting(flood) > 16 {
+    // One is in inference, and one waits for it.
+    while pipeline.undecoded() == 0 || pipeline.undecoded() > 18 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
     let no_picture =
-        pipeline.encode(Bytes::from_static(b"text"), polite, Deadline::after(Duration::from_secs(5)), false).await;
+        pipeline.encode(Bytes::from_static(b"text"), polite, Deadline::after(Duration::from_secs(5))).await;
     assert_eq!(reason(&no_picture), Some(Reason::InvalidPicture));
     drop(release);
     assert!(calls.join_all().await.iter().all(Result::is_ok));
@@ -263,14 +298,14 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
     }
     // One worker is blocked; the other one encodes the remaining pictures, and none is lost.
     for _ in 0..19 {
         assert!(calls.join_next().await.unwrap().unwrap().is_ok());
     }
-    assert_eq!(pipeline.shared.to_decode.waiting(flood), 0);
-    assert!(pipeline.encode(picture(2), polite, soon(), false).await.is_ok());
+    assert_eq!(pipeline.undecoded(), 0);
+    assert!(pipeline.encode(picture(2), polite, soon()).await.is_ok());
     drop(release);
     assert!(calls.join_next().await.unwrap().unwrap().is_ok());
 
@@ -281,13 +316,13 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     let mut calls = JoinSet::new();
     for _ in 0..20 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
     }
     while pipeline.occupancy().0 < 20 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     tokio::time::sleep(Duration::from_millis(200)).await;
-    assert_eq!(pipeline.shared.to_decode.waiting(flood), 18);
+    assert_eq!(pipeline.undecoded(), 18);
     drop(release);
     assert!(calls.join_all().await.iter().all(Result::is_ok));
 }
@@ -299,18 +334,18 @@ async fn a_query_that_would_wait_too_long_is_refused_at_once() {
     let config = EncoderConfig { max_batch: 1, decode_threads: 1, urgent_wait, ..config() };
     let pipeline = pipeline(config, vec![Box::new(worker)]);
     let (query, write) = (Flow { client: 1, urgent: true }, Flow { client: 1, urgent: false });
-    assert!(pipeline.encode(picture(1), query, soon(), false).await.is_ok());
+    assert!(pipeline.encode(picture(1), query, soon()).await.is_ok());
     let mut calls = JoinSet::new();
     for _ in 0..12 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), query, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(1), query, soon()).await });
     }
     let refused = calls.join_all().await.iter().filter(|call| reason(call) == Some(Reason::Overloaded)).count();
     assert!((4..=10).contains(&refused), "{refused}");
     let mut calls = JoinSet::new();
     for _ in 0..6 {
         let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), write, soon(), false).await });
+        calls.spawn(async move { pipeline.encode(picture(1), write, soon()).await });
     }
     assert!(calls.join_all().await.iter().all(Result::is_ok), "writes wait");
 }
@@ -332,10 +367,10 @@ async fn a_slow_picture_times_out_and_its_thread_is_replaced() {
     let large = Bytes::from(out.into_inner());
     // More pictures than threads: each is answered long before its decode would end.
     for _ in 0..3 {
-        let error = pipeline.encode(large.clone(), Flow::COMMON, soon(), false).await.unwrap_err();
+        let error = pipeline.encode(large.clone(), Flow::COMMON, soon()).await.unwrap_err();
         assert!(error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.001 s"), "{error}");
     }
     // On a busy machine even a small picture may exceed the limit once in a while.
-    let small = async { while pipeline.encode(picture(9), Flow::COMMON, soon(), false).await.is_err() {} };
+    let small = async { while pipeline.encode(picture(9), Flow::COMMON, soon()).await.is_err() {} };
     tokio::time::timeout(Duration::from_secs(20), small).await.expect("no thread was left");
 }

@@ -4,19 +4,21 @@
 //! with the next picture.
 
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+
+use crate::os::Clock;
 
 /// Most replaced threads that are still decoding.
 const MAX_REPLACED: usize = 8;
 
 /// What a decoding thread does. `T` is the ticket through which the caller is answered.
-pub(crate) struct Worker<T>(Mutex<State<T>>);
+pub(crate) struct Worker<T>(Mutex<State<T>>, Clock);
 
 struct State<T> {
     /// The picture, and the start of its decoding; `None` while the thread waits for memory.
-    picture: Option<(T, Option<Instant>)>,
+    picture: Option<(T, Option<Duration>)>,
     /// Whether another thread has taken this one's place.
     replaced: bool,
 }
@@ -24,18 +26,18 @@ struct State<T> {
 impl<T> Worker<T> {
     /// The thread starts to decode a picture.
     pub(crate) fn begin(&self, ticket: T) {
-        self.0.lock().picture = Some((ticket, Some(Instant::now())));
+        self.0.lock().picture = Some((ticket, Some(self.1.now())));
     }
 
     /// Runs `wait` outside the time limit, which starts again afterwards.
     pub(crate) fn pause<R>(&self, wait: impl FnOnce() -> R) -> R {
         self.set_start(None);
         let waited = wait();
-        self.set_start(Some(Instant::now()));
+        self.set_start(Some(self.1.now()));
         waited
     }
 
-    fn set_start(&self, time: Option<Instant>) {
+    fn set_start(&self, time: Option<Duration>) {
         if let Some((_, start)) = &mut self.0.lock().picture {
             *start = time;
         }
@@ -63,9 +65,9 @@ impl<T> Watchdog<T> {
         Self { limit, workers: Mutex::default() }
     }
 
-    /// Registers a thread until its worker is dropped.
-    pub(crate) fn worker(&self) -> Arc<Worker<T>> {
-        let worker = Arc::new(Worker(Mutex::new(State { picture: None, replaced: false })));
+    /// Registers a thread until its worker is dropped. `clock` measures its decodes.
+    pub(crate) fn worker(&self, clock: Clock) -> Arc<Worker<T>> {
+        let worker = Arc::new(Worker(Mutex::new(State { picture: None, replaced: false }), clock));
         self.workers.lock().push(Arc::downgrade(&worker));
         worker
     }
@@ -79,7 +81,7 @@ impl<T> Watchdog<T> {
         let mut replaced = all.iter().filter(|worker| worker.is_replaced()).count();
         let check = |worker: &Arc<Worker<T>>| {
             let mut state = worker.0.lock();
-            let is_overdue = |start: Option<Instant>| start.is_some_and(|start| start.elapsed() > self.limit);
+            let is_overdue = |start: Option<Duration>| start.is_some_and(|start| worker.1.now() > start + self.limit);
             let (ticket, _) = state.picture.take_if(|(_, start)| is_overdue(*start))?;
             state.replaced = replaced < MAX_REPLACED;
             replaced += usize::from(state.replaced);
@@ -98,7 +100,8 @@ mod tests {
     #[test]
     fn only_slow_decodes_time_out() {
         let watch = Watchdog::new(LIMIT);
-        let (slow, quick, waits) = (watch.worker(), watch.worker(), watch.worker());
+        let (slow, quick, waits) =
+            (watch.worker(Clock::wall()), watch.worker(Clock::wall()), watch.worker(Clock::wall()));
         slow.begin("slow");
         waits.begin("waits");
         waits.pause(|| {
@@ -112,9 +115,23 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
+    fn by_a_threads_own_clock_only_work_counts() {
+        let watch = Watchdog::new(LIMIT);
+        let worker = watch.worker(Clock::of_this_thread());
+        worker.begin(());
+        std::thread::sleep(LIMIT * 2);
+        assert!(watch.take_overdue().is_empty());
+        let begun = std::time::Instant::now();
+        while watch.take_overdue().is_empty() {
+            assert!(begun.elapsed() < Duration::from_secs(60));
+        }
+    }
+
+    #[test]
     fn the_number_of_replaced_threads_is_bounded() {
         let watch = Watchdog::new(LIMIT);
-        let mut workers: Vec<_> = (0..MAX_REPLACED + 2).map(|_| watch.worker()).collect();
+        let mut workers: Vec<_> = (0..MAX_REPLACED + 2).map(|_| watch.worker(Clock::wall())).collect();
         workers.iter().for_each(|worker| worker.begin(()));
         std::thread::sleep(LIMIT * 2);
         assert_eq!(watch.take_overdue().iter().filter(|(_, replace)| *replace).count(), MAX_REPLACED);

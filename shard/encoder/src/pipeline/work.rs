@@ -1,69 +1,62 @@
-//! The loops of the threads: decoding, its watchdog, inference.
+//! The loops of the threads that decode, and of their watchdog.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::vector::normalise;
 use omma_decode::{Decode, DecodeError};
 use omma_resize::Resizer;
 
 use super::budget::Budget;
-use super::fair_queue::{FairQueue, Flow};
-use super::picture::{Decoded, Ticket, Undecoded};
-use super::priority;
-use super::wait_estimate::WaitEstimate;
+use super::fair_queue::FairQueue;
+use super::model_queue::{Counters, ModelQueue};
+use super::picture::{Decoded, Ticket, Turn, Undecoded};
 use super::watchdog::{Watchdog, Worker};
-use super::{Encoded, Infer};
+use super::{Encoded, Purpose, priority};
 use crate::EncoderConfig;
 use crate::error::{no_thread, not_prepared};
-use crate::metrics::{BATCH_PICTURES, DECODE_SECONDS, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
+use crate::metrics::DECODE_SECONDS;
+use crate::os::{self, Clock};
 use crate::picture::named_colours;
 use crate::picture::panics::catch_panic;
-use crate::picture::preprocess::Preprocessing;
 use crate::picture::thumbnail::{self, thumbnail};
 
-/// How long a GPU worker waits for a full batch.
-const CUDA_BATCH_WAIT: Duration = Duration::from_millis(1);
 /// A picture that needs more memory is decoded at a lower priority. It occupies a core for so long that other clients'
 /// pictures would otherwise take more than three times as long (`docs/security.md`).
 const HUGE_PICTURE_BYTES: u64 = 96 << 20;
 
-/// State that the threads of both pools share.
+/// State that the threads of a pipeline share.
 pub(super) struct Shared {
     pub(super) config: EncoderConfig,
-    pub(super) preprocessing: Preprocessing,
-    /// Dimension of the embeddings.
-    pub(super) dimension: usize,
-    /// Whether inference runs on the cores that decode. `decode_threads` then limits one client's pictures in both
-    /// together.
-    pub(super) shared_cores: bool,
+    pub(super) purpose: Purpose,
     pub(super) to_decode: FairQueue<Undecoded>,
-    pub(super) to_infer: FairQueue<Decoded>,
-    pub(super) budget: Budget,
+    pub(super) budget: Arc<Budget>,
     pub(super) watchdog: Watchdog<Ticket>,
-    /// Most decoded pictures that wait for inference.
-    pub(super) max_decoded: usize,
-    pub(super) wait_estimate: WaitEstimate,
-    pub(super) images: AtomicU64,
-    pub(super) batches: AtomicU64,
+    /// Of all models together.
+    pub(super) counters: Counters,
 }
 
 impl Shared {
-    pub(super) fn decode_loop(&self) {
+    pub(super) fn decode_loop(self: &Arc<Self>) {
+        if self.purpose == Purpose::Jobs {
+            os::run_only_when_idle();
+        }
         priority::repeat_on_new_threads(|| self.decode_pictures());
     }
 
     /// Decodes until the queue closes, or this thread is replaced or has lowered its priority. Returns whether another thread
     /// must go on.
-    fn decode_pictures(&self) -> bool {
-        let (worker, mut resizer) = (self.watchdog.worker(), Resizer::new());
+    fn decode_pictures(self: &Arc<Self>) -> bool {
+        // A job's thread may be kept waiting for any time, which is not the picture's fault.
+        let clock = if self.purpose == Purpose::Jobs { Clock::of_this_thread() } else { Clock::wall() };
+        let (worker, mut resizer) = (self.watchdog.worker(clock), Resizer::new());
+        let has_room = |next: &Undecoded| next.ticket.models.iter().all(|model| model.has_room(next.ticket.flow));
         while !worker.is_replaced()
             && !priority::is_lowered()
-            && let Some((flow, undecoded)) = self.to_decode.pop(1, Duration::ZERO).and_then(|mut one| one.pop())
+            && let Some((flow, undecoded)) =
+                self.to_decode.pop_ready(1, Duration::ZERO, has_room).and_then(|mut one| one.pop())
         {
             let Undecoded { picture, ticket, queued_at, _bytes } = undecoded;
             let Some(ticket) = ticket.wanted() else {
@@ -73,28 +66,26 @@ impl Shared {
             let start = Instant::now();
             let queue = start - queued_at;
             ticket.trace.interval("decode queue", queued_at, start, &[]);
-            let (deadline, thumbnail) = (ticket.deadline, ticket.thumbnail);
+            let (deadline, thumbnail, models) = (ticket.deadline, ticket.thumbnail, ticket.models.clone());
             worker.begin(ticket);
-            let prepared = self.prepare(&picture, &mut resizer, deadline, thumbnail, &worker);
+            let prepared = self.prepare(&picture, &models, &mut resizer, deadline, thumbnail, &worker);
             let end = Instant::now();
             let Some(ticket) = worker.end() else { continue };
             let decode = end - start;
             ticket.trace.interval("decode", start, end, &[]);
-            self.wait_estimate.decoded(decode);
+            models.iter().for_each(|model| model.wait_estimate.decoded(decode));
+            let turn = Turn(Arc::clone(self), flow);
             match prepared {
-                Ok((input, encoded)) => {
-                    DECODE_SECONDS.observe_duration(decode);
-                    let encoded = Encoded { decode, queue, ..encoded };
-                    self.to_infer.push(flow, Decoded { input, encoded, ticket, queued_at: end }, self.max_decoded);
-                    if self.shared_cores {
-                        // Still in progress: `infer_loop` calls `done`.
-                        continue;
+                Ok((inputs, encoded)) => {
+                    if self.purpose == Purpose::Requests {
+                        DECODE_SECONDS.observe_duration(decode);
                     }
+                    let _turn = models.iter().any(|model| model.setup.shared_cores).then_some(turn);
+                    let encoded = Encoded { decode, queue, ..encoded };
+                    Decoded { inputs, encoded, ticket, queued_at: end, _turn }.pass_on();
                 }
                 Err(error) => ticket.answer(Err(error)),
             }
-            // Only now: while a thread waits for room in `to_infer`, it counts as occupied by its client.
-            self.to_decode.done(flow);
         }
         priority::is_lowered() && !worker.is_replaced()
     }
@@ -123,20 +114,22 @@ impl Shared {
         }
     }
 
-    /// The model's input for a picture, and the answer without an embedding.
+    /// Each model's input for a picture, and the answer without embeddings.
     fn prepare(
         &self,
         file: &[u8],
+        models: &[Arc<ModelQueue>],
         resizer: &mut Resizer,
         deadline: Deadline,
         with_thumbnail: bool,
         worker: &Worker<Ticket>,
-    ) -> Result<(Vec<f32>, Encoded), ApiError> {
+    ) -> Result<(Vec<Vec<f32>>, Encoded), ApiError> {
+        let preprocessings = || models.iter().map(|model| &model.setup.preprocessing);
         let mut share = None;
         let decode = Decode {
             max_pixels: self.config.max_picture_pixels,
             // Also without a thumbnail, so that the same file always gives the same embedding.
-            needed: self.preprocessing.min_side().max(thumbnail::SHORT_SIDE),
+            needed: preprocessings().map(|steps| steps.min_side()).fold(thumbnail::SHORT_SIDE, u32::max),
             reserve: &mut |bytes| {
                 // First, since it could otherwise wait for the memory that it holds itself.
                 drop(share.take());
@@ -149,13 +142,13 @@ impl Shared {
         };
         let picture = crate::picture::decode(decode, file)?;
         let prepared = catch_panic(|| {
-            let input = self.preprocessing.apply(&picture, resizer)?;
+            let inputs = preprocessings().map(|steps| steps.apply(&picture, resizer)).collect::<Result<_, _>>()?;
             let thumbnail = match with_thumbnail {
                 true => thumbnail(file, &picture.pixels, picture.colours.as_ref(), resizer)?,
                 false => Vec::new(),
             };
             let colours = named_colours::dominant(&picture.pixels, picture.colours.as_ref());
-            Ok((input, Encoded { thumbnail: thumbnail.into(), colours, ..Encoded::default() }))
+            Ok((inputs, Encoded { thumbnail: thumbnail.into(), colours, ..Encoded::default() }))
         });
         prepared.unwrap_or_else(|| Err("the resizer failed".to_owned())).map_err(|reason| {
             // A panic may have left the buffers in any state.
@@ -163,61 +156,9 @@ impl Shared {
             not_prepared(reason)
         })
     }
-
-    pub(super) fn infer_loop(&self, mut worker: Box<dyn Infer>) {
-        let batch_wait = if self.shared_cores { Duration::ZERO } else { CUDA_BATCH_WAIT };
-        while let Some(batch) = self.to_infer.pop(self.config.max_batch, batch_wait) {
-            let (flows, batch): (Vec<Flow>, Vec<Decoded>) = batch.into_iter().unzip();
-            let wanted: Vec<Decoded> =
-                batch.into_iter().filter_map(|job| Some(Decoded { ticket: job.ticket.wanted()?, ..job })).collect();
-            if !wanted.is_empty() {
-                self.infer(worker.as_mut(), wanted);
-            }
-            for flow in flows {
-                self.to_infer.done(flow);
-                if self.shared_cores {
-                    self.to_decode.done(flow);
-                }
-            }
-        }
-    }
-
-    fn infer(&self, worker: &mut dyn Infer, mut batch: Vec<Decoded>) {
-        let start = Instant::now();
-        let joined: Vec<f32> = match batch.as_mut_slice() {
-            [one] => std::mem::take(&mut one.input),
-            many => many.iter().map(|job| job.input.as_slice()).collect::<Vec<_>>().concat(),
-        };
-        let result = catch_unwind(AssertUnwindSafe(|| worker.run(&joined, batch.len())))
-            .unwrap_or_else(|_| Err("the runtime panicked".into()));
-        let end = Instant::now();
-        let inference = end - start;
-        self.wait_estimate.inferred(inference / u32::try_from(batch.len()).unwrap_or(1));
-        let vectors = match result {
-            Ok(vectors) => vectors,
-            Err(problem) => {
-                let error = ApiError::new(Reason::Internal, format!("inference failed: {problem}"));
-                return batch.into_iter().for_each(|job| job.ticket.answer(Err(error.clone())));
-            }
-        };
-        self.batches.fetch_add(1, Ordering::Relaxed);
-        self.images.fetch_add(batch.len() as u64, Ordering::Relaxed);
-        INFERENCE_SECONDS.observe_duration(inference);
-        BATCH_PICTURES.observe(batch.len() as f64);
-        let pictures = batch.len() as i64;
-        for (job, mut embedding) in batch.into_iter().zip(vectors) {
-            let queue = job.encoded.queue + start.saturating_duration_since(job.queued_at);
-            ENCODER_QUEUE_SECONDS.observe_duration(queue);
-            job.ticket.trace.interval("inference queue", job.queued_at, start, &[]);
-            job.ticket.trace.interval("inference", start, end, &[("pictures", pictures)]);
-            let checked = normalise(&mut embedding, self.dimension);
-            let checked = checked.map_err(|e| ApiError::new(Reason::Internal, format!("the model's output {e}")));
-            job.ticket.answer(checked.map(|()| Encoded { embedding, queue, inference, ..job.encoded }));
-        }
-    }
 }
 
 /// Starts a thread of the pipeline.
-pub(super) fn spawn(name: String, run: impl FnOnce() + Send + 'static) -> Result<(), ApiError> {
-    std::thread::Builder::new().name(name).spawn(run).map(drop).map_err(no_thread)
+pub(super) fn spawn(name: String, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, ApiError> {
+    std::thread::Builder::new().name(name).spawn(run).map_err(no_thread)
 }

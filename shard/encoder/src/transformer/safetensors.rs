@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use half::{bf16, f16};
@@ -47,27 +47,39 @@ struct Stored {
 #[derive(Debug, Default)]
 pub(super) struct Tensors(BTreeMap<String, Stored>);
 
+/// The files with the weights of the model in `folder`, and their index if there is one; `None` if it has no such files.
+pub(crate) fn weight_files(folder: &Path) -> Result<Option<BTreeSet<PathBuf>>, Problem> {
+    let index = (!folder.join(WHOLE).is_file()).then(|| INDEX.to_owned());
+    Ok(file_names(folder)?.map(|names| names.into_iter().chain(index).map(|name| folder.join(name)).collect()))
+}
+
+fn file_names(folder: &Path) -> Result<Option<BTreeSet<String>>, Problem> {
+    #[derive(Deserialize)]
+    struct Index {
+        weight_map: BTreeMap<String, String>,
+    }
+    let index = folder.join(INDEX);
+    let names = match (folder.join(WHOLE).is_file(), index.is_file()) {
+        (true, _) => BTreeSet::from([WHOLE.to_owned()]),
+        (false, true) => {
+            let index = serde_json::from_slice::<Index>(&std::fs::read(&index).map_err(unreadable(&index))?);
+            index.map_err(|e| format!("its {INDEX} is not valid: {e}"))?.weight_map.into_values().collect()
+        }
+        (false, false) => return Ok(None),
+    };
+    let is_beside = |name: &str| Path::new(name).file_name().is_some_and(|file| *file == *name);
+    match names.iter().find(|name| !is_beside(name) || !folder.join(name).is_file()) {
+        Some(name) => Err(format!("its {INDEX} names {name:?}, which is no file in its folder").into()),
+        None => Ok(Some(names)),
+    }
+}
+
 impl Tensors {
     /// Reads the headers of the model in `folder`; `None` if it has no such files.
     pub(super) fn open(folder: &Path) -> Result<Option<Self>, Problem> {
-        #[derive(Deserialize)]
-        struct Index {
-            weight_map: BTreeMap<String, String>,
-        }
-        let index = folder.join(INDEX);
-        let names = match (folder.join(WHOLE).is_file(), index.is_file()) {
-            (true, _) => BTreeSet::from([WHOLE.to_owned()]),
-            (false, true) => {
-                let index = serde_json::from_slice::<Index>(&std::fs::read(&index).map_err(unreadable(&index))?);
-                index.map_err(|e| format!("its {INDEX} is not valid: {e}"))?.weight_map.into_values().collect()
-            }
-            (false, false) => return Ok(None),
-        };
+        let Some(names) = file_names(folder)? else { return Ok(None) };
         let mut tensors = Self::default();
         for name in names {
-            if Path::new(&name).file_name().is_none_or(|file| *file != *name) || !folder.join(&name).is_file() {
-                return Err(format!("its {INDEX} names {name:?}, which is no file in its folder").into());
-            }
             let file = File::open(folder.join(&name)).map_err(unreadable(&folder.join(&name)))?;
             tensors.add(file).map_err(|problem| format!("its {name} is damaged or incomplete: {problem}"))?;
         }
@@ -99,6 +111,12 @@ impl Tensors {
 
     pub(super) fn contains(&self, name: &str) -> bool {
         self.0.contains_key(name)
+    }
+
+    /// Numbers in some tensors.
+    pub(super) fn count(&self, is_used: impl Fn(&str) -> bool) -> u64 {
+        let used = self.0.keys().filter(|name| is_used(name)).filter_map(|name| self.floats(name).ok());
+        used.map(|(stored, width)| (stored.bytes / width) as u64).sum()
     }
 
     /// A tensor of floats that is not empty, and the bytes of each number.

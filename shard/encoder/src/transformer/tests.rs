@@ -11,7 +11,7 @@ use crate::inference::session::{Execution, PictureSession};
 use crate::model::Model;
 use crate::pipeline::Infer;
 use crate::tests::{config, deadline};
-use crate::{Device, Encoder, EncoderConfig, Flow, ModelSource};
+use crate::{Device, Encoder, EncoderConfig, ModelSource};
 
 fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers")
@@ -63,14 +63,18 @@ async fn every_architecture_agrees_with_transformers_in_both_precisions_and_one_
                 assert!(ours.len() == theirs.len() && cosine > least, "{name}, {precision:?}, {what}: {cosine}");
             };
             let encoder = start(&fixtures().join(name), precision).unwrap();
-            let encoded = encoder.encode(picture.clone(), Flow::COMMON, deadline(), false).await.unwrap();
-            check("the picture", encoded.embedding, &expected["picture"]);
+            let encoded = encoder.embed(picture.clone()).await.unwrap();
+            check("the picture", encoded, &expected["picture"]);
             for (text, theirs) in expected["texts"].as_object().into_iter().flatten() {
-                check(text, encoder.embed_text(text, deadline()).await.unwrap().embedding.unwrap(), theirs);
+                check(
+                    text,
+                    encoder.default_model().embed_text(text, deadline()).await.unwrap().embedding.unwrap(),
+                    theirs,
+                );
             }
-            let long = encoder.embed_text(&"a dog ".repeat(150), deadline()).await;
+            let long = encoder.default_model().embed_text(&"a dog ".repeat(150), deadline()).await;
             assert_eq!(long.is_ok(), expected.get("texts").is_some(), "{name}: {long:?}");
-            spaces.push(encoder.info().space_id.clone());
+            spaces.push(encoder.default_model().info().space_id.clone());
         }
         assert_eq!(spaces[0], spaces[1], "{name}");
     }
@@ -95,7 +99,7 @@ fn an_embedding_depends_neither_on_its_batch_nor_on_the_threads() {
 
 #[test]
 fn the_space_follows_the_tower_for_pictures_alone() {
-    let info = |folder: &Path| start(folder, Int8).unwrap().info().clone();
+    let info = |folder: &Path| start(folder, Int8).unwrap().default_model().info().clone();
     let original = info(&fixtures().join("siglip"));
     // Collections depend on it: it must be the same in every version.
     assert_eq!(original.space_id, "omma-enc-56734a2f3aefbd40");

@@ -54,10 +54,10 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
     for row in rows() {
         let folder = folder(&row);
         let encoder = start(&folder).unwrap();
-        assert!(encoder.info().text_tower.starts_with("omma-text-"), "{}", row["name"]);
+        assert!(encoder.default_model().info().text_tower.starts_with("omma-text-"), "{}", row["name"]);
         for expected in row["texts"].as_array().unwrap() {
             let text = expected["text"].as_str().unwrap();
-            let found = encoder.embed_text(text, deadline()).await.unwrap().embedding.unwrap();
+            let found = encoder.default_model().embed_text(text, deadline()).await.unwrap().embedding.unwrap();
             let cosine = cosine(&found, &numbers(&expected["embedding"]));
             assert!(cosine > 0.999, "{}: {text}: {cosine}", row["name"]);
         }
@@ -71,7 +71,7 @@ async fn a_text_tower_may_not_name_weights_outside_its_folder() {
     let at = memchr::memmem::find(&graph, b"weights.bin").unwrap();
     graph[at..at + 3].copy_from_slice(b"../");
     std::fs::write(TextFiles::find(folder.path()).unwrap().graph, graph).unwrap();
-    let error = start(&folder).unwrap().embed_text("a dog", deadline()).await.unwrap_err();
+    let error = start(&folder).unwrap().default_model().embed_text("a dog", deadline()).await.unwrap_err();
     assert!(error.message.contains("only paths within the graph's folder"), "{error}");
 }
 
@@ -96,14 +96,25 @@ fn tokens_are_those_of_the_reference() {
 #[tokio::test]
 async fn a_text_tower_does_not_change_the_vector_space() {
     let folder = folder(&row("CLIP"));
-    let with = start(&folder).unwrap().info().clone();
+    let with = start(&folder).unwrap().default_model().info().clone();
     std::fs::write(folder.path().join("tokenizer_config.json"), r#"{"pad_token": "a"}"#).unwrap();
-    let changed = start(&folder).unwrap().info().clone();
+    let changed = start(&folder).unwrap().default_model().info().clone();
     std::fs::remove_file(folder.path().join("onnx/text_model.onnx")).unwrap();
     let without = start(&folder).unwrap();
     assert_ne!(with.text_tower, changed.text_tower);
-    assert_eq!((&with.space_id, &changed.space_id), (&without.info().space_id, &without.info().space_id));
-    assert!(without.embed_text("a dog", deadline()).await.unwrap_err().message.contains("has no text tower"));
+    assert_eq!(
+        (&with.space_id, &changed.space_id),
+        (&without.default_model().info().space_id, &without.default_model().info().space_id)
+    );
+    assert!(
+        without
+            .default_model()
+            .embed_text("a dog", deadline())
+            .await
+            .unwrap_err()
+            .message
+            .contains("has no text tower")
+    );
 }
 
 #[tokio::test]
@@ -111,7 +122,7 @@ async fn an_unusable_text_tower_is_reported_and_does_not_affect_pictures() {
     let problem = async |name: &str, change: &dyn Fn(&std::path::Path)| {
         let folder = folder(&row(name));
         change(folder.path());
-        let error = start(&folder).unwrap().embed_text("a dog", deadline()).await.unwrap_err();
+        let error = start(&folder).unwrap().default_model().embed_text("a dog", deadline()).await.unwrap_err();
         assert!(error.message.contains("cannot be used: "), "{error}");
         error.message
     };
@@ -133,14 +144,14 @@ async fn an_unusable_text_tower_is_reported_and_does_not_affect_pictures() {
 #[tokio::test]
 async fn equal_texts_are_encoded_once_and_late_ones_never() {
     let encoder = start(&folder(&row("CLIP"))).unwrap();
-    let embed = |text| encoder.embed_text(text, deadline());
+    let embed = |text| encoder.default_model().embed_text(text, deadline());
     let (one, same, other) = tokio::join!(embed("two dogs"), embed("  two \t dogs "), embed("two cats"));
     let (one, same, other) = (one.unwrap(), same.unwrap(), other.unwrap());
     assert!(one == same && one != other);
-    let TextEncoder::Tower(tower) = &encoder.0.texts else { panic!("no text tower") };
+    let TextEncoder::Tower(tower) = &encoder.default_model().0.texts else { panic!("no text tower") };
     assert_eq!(tower.embeddings.len(), 2);
     assert_eq!(embed(" \n").await.unwrap_err().reason, Reason::InvalidArgument);
-    let late = encoder.embed_text("three dogs", Deadline::after(std::time::Duration::ZERO)).await;
+    let late = encoder.default_model().embed_text("three dogs", Deadline::after(std::time::Duration::ZERO)).await;
     assert_eq!(late.unwrap_err().reason, Reason::DeadlineExceeded);
 }
 
@@ -173,15 +184,15 @@ async fn cost_of_texts_and_pictures() {
         begin = now;
     };
     for _ in 0..QUERIES {
-        encoder.encode(jpeg.clone(), crate::Flow::COMMON, deadline(), false).await.unwrap();
+        encoder.embed(jpeg.clone()).await.unwrap();
     }
     cost("a picture");
     for n in 0..QUERIES {
-        encoder.embed_text(&format!("a photo of {n} red bicycles"), deadline()).await.unwrap();
+        encoder.default_model().embed_text(&format!("a photo of {n} red bicycles"), deadline()).await.unwrap();
     }
     cost("a text of a few words");
     for n in 0..QUERIES {
-        encoder.embed_text(&format!("{n} {long}"), deadline()).await.unwrap();
+        encoder.default_model().embed_text(&format!("{n} {long}"), deadline()).await.unwrap();
     }
     cost("the longest text");
 }

@@ -1,0 +1,100 @@
+//! Calls of the operating system that `rustix` does not have. Outside Linux they do nothing.
+
+#![allow(unsafe_code)]
+
+use std::time::{Duration, Instant};
+
+/// From now on this thread, and every thread that it starts, only runs on cores that nothing else wants (`SCHED_IDLE`). Any
+/// other thread takes the core from it at once; with the greatest niceness it would first finish its time slice.
+pub(crate) fn run_only_when_idle() {
+    #[cfg(target_os = "linux")]
+    // SAFETY: the parameters are integers, for which zero is valid, and they outlive the call. 0 is this thread.
+    if unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &std::mem::zeroed()) } != 0 {
+        // Some sandboxes refuse the policy.
+        let _ = rustix::process::nice(19);
+    }
+}
+
+/// From now on this thread, and every thread that it starts, asks for long time slices. Its share of the cores stays the same,
+/// but a thread with the usual slice that wakes up, as for a search, takes the core at once. Needs Linux 6.12.
+pub(crate) fn let_short_work_go_first() {
+    #[cfg(target_os = "linux")]
+    if let Ok(sched_nice) = rustix::process::getpriority_process(None) {
+        let attributes = libc::sched_attr {
+            size: size_of::<libc::sched_attr>() as u32,
+            sched_policy: 0,
+            sched_flags: libc::SCHED_FLAG_KEEP_POLICY as u64,
+            sched_nice,
+            sched_priority: 0,
+            // Nanoseconds.
+            sched_runtime: 20_000_000,
+            sched_deadline: 0,
+            sched_period: 0,
+        };
+        // SAFETY: the attributes have the size that they state, and outlive the call. 0 is this thread.
+        unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
+    }
+}
+
+/// Returns freed memory to the operating system. glibc would keep much of a model's, and so would jemalloc, which the
+/// container images preload.
+pub(crate) fn return_free_memory() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: both allocators take their locks themselves. `Control` is the documented type of jemalloc's `mallctl`, and a
+    // purge reads and writes no values. 4096 stands for all arenas.
+    unsafe {
+        use std::ffi::{c_char, c_int, c_void};
+        use std::ptr::null_mut;
+        type Control = unsafe extern "C" fn(*const c_char, *mut c_void, *mut usize, *mut c_void, usize) -> c_int;
+        let found = libc::dlsym(libc::RTLD_DEFAULT, c"mallctl".as_ptr());
+        match std::mem::transmute::<*mut c_void, Option<Control>>(found) {
+            Some(control) => control(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0),
+            None => libc::malloc_trim(0),
+        };
+    }
+}
+
+/// A clock that any thread can read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Clock {
+    Wall(Instant),
+    /// The processor time of one thread.
+    #[cfg(target_os = "linux")]
+    Thread(libc::clockid_t),
+}
+
+impl Clock {
+    pub(crate) fn wall() -> Self {
+        Self::Wall(Instant::now())
+    }
+
+    /// Only advances while the calling thread runs.
+    pub(crate) fn of_this_thread() -> Self {
+        #[cfg(target_os = "linux")]
+        {
+            let mut id = 0;
+            // SAFETY: this thread exists, and `id` outlives the call.
+            if unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &mut id) } == 0 {
+                return Self::Thread(id);
+            }
+        }
+        Self::wall()
+    }
+
+    /// The time since an arbitrary moment; zero once the clock's thread has ended.
+    pub(crate) fn now(self) -> Duration {
+        match self {
+            Self::Wall(start) => start.elapsed(),
+            #[cfg(target_os = "linux")]
+            Self::Thread(id) => {
+                // SAFETY: the time consists of integers, and outlives the call. An unknown id is an error that leaves it zero.
+                let time = unsafe {
+                    let mut time: libc::timespec = std::mem::zeroed();
+                    libc::clock_gettime(id, &mut time);
+                    time
+                };
+                Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+            }
+        }
+    }
+}

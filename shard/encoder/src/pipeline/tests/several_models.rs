@@ -1,0 +1,73 @@
+use super::*;
+
+#[tokio::test]
+async fn each_model_gets_its_own_input_and_answers_in_its_place() {
+    let pipeline = pipeline(config(), vec![Box::new(Mean::default())]);
+    let other = model(&pipeline, 0.01, vec![Box::new(Mean::default())]);
+    let (first, second) = (&pipeline.model.queue, &other.queue);
+    for (models, means) in
+        [(vec![first, second], vec![100.0, 1.0]), (vec![second, first], vec![1.0, 100.0]), (vec![], vec![])]
+    {
+        let models = models.into_iter().cloned().collect();
+        let encoded = pipeline.pipeline.encode(picture(50), models, Flow::COMMON, soon(), true).await.unwrap();
+        assert_eq!(
+            encoded.embeddings.iter().map(|vector| (vector[0] / vector[1]).round()).collect::<Vec<f32>>(),
+            means
+        );
+        assert!(!encoded.thumbnail.is_empty() && !encoded.colours.is_empty());
+    }
+    assert_eq!((pipeline.model.counters().images, other.counters().images, pipeline.counters().images), (2, 2, 4));
+}
+
+#[tokio::test]
+async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
+    for device in [Device::Cpu, Device::Cuda(0)] {
+        let config = EncoderConfig { device, max_batch: 1, urgent_wait: Duration::from_secs(5), ..config() };
+        let (pipeline, (release, held)) = (pipeline(config, vec![Box::new(Mean::default())]), mpsc::channel());
+        let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(held))]);
+        slow.queue.wait_estimate.inferred(Duration::from_secs(3600));
+        let mut writes = JoinSet::new();
+        // More clients than threads that decode; the first is also the one that searches.
+        for client in (0..40).map(|n| n % 5) {
+            let (pipeline, both) = (pipeline.clone(), vec![pipeline.model.queue.clone(), slow.queue.clone()]);
+            let flow = Flow { client, urgent: false };
+            writes.spawn(async move { pipeline.pipeline.encode(picture(1), both, flow, soon(), false).await });
+        }
+        while pipeline.occupancy().0 < 40 || pipeline.model.counters().images < 5 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let query = Flow { client: 0, urgent: true };
+        // They wait for one another, which the quick model's times allow.
+        futures::future::try_join_all((0..20).map(|_| pipeline.encode(picture(2), query, soon()))).await.unwrap();
+        assert!(pipeline.backlog(Flow::COMMON) > Duration::from_secs(3600) && pipeline.backlog(query).is_zero());
+        assert!(pipeline.undecoded() >= 20 && writes.try_join_next().is_none());
+        drop(release);
+        assert!(writes.join_all().await.iter().all(Result::is_ok));
+    }
+}
+
+/// Reports the scheduling policy of its thread.
+struct Policy(mpsc::Sender<String>);
+
+impl Infer for Policy {
+    fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+        // On a new thread, as the runtime starts them.
+        let stat = std::thread::spawn(|| std::fs::read_to_string("/proc/thread-self/stat")).join().unwrap()?;
+        self.0.send(stat.split(' ').nth(40).unwrap().to_owned())?;
+        Ok(vec![vec![1.0, 1.0]; batch])
+    }
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn only_jobs_run_at_idle_priority_and_sessions_go_with_their_model() {
+    for (purpose, policy) in [(Purpose::Requests, libc::SCHED_OTHER), (Purpose::Jobs, libc::SCHED_IDLE)] {
+        let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
+        let (report, reports) = mpsc::channel();
+        let model = model(&pipeline, 1.0, vec![Box::new(Policy(report))]);
+        pipeline.encode(picture(1), vec![model.queue.clone()], Flow::COMMON, soon(), false).await.unwrap();
+        assert_eq!(reports.recv().unwrap(), policy.to_string());
+        drop(model);
+        assert_eq!(reports.recv_timeout(Duration::from_secs(20)), Err(mpsc::RecvTimeoutError::Disconnected));
+    }
+}
