@@ -74,10 +74,12 @@ pub struct Tally {
     pub updated: Examples,
     /// Ids of images that were sent because of their attributes alone.
     pub(crate) same_picture: HashSet<String>,
-    /// Images whose picture was encoded again, with another result than before.
+    /// Images whose picture was encoded again, with another result than before or for a new model.
     pub reencoded: u64,
     /// Ids of images that were sent only to be encoded again.
     pub(crate) to_reencode: HashSet<String>,
+    /// Ids of images whose picture a model needs, as they have no thumbnail.
+    pub(crate) needed: HashSet<String>,
     /// Frames that were deleted because their film has changed.
     pub old_frames: Vec<String>,
     /// Ids of pictures and films that were not stored, because their images may be another folder's.
@@ -130,6 +132,7 @@ impl Tally {
             self.indexed.extend(self.unanswered.remove_entry(&id).filter(|_| result.is_ok()));
         }
         match result {
+            Ok(PutEffect::Unchanged) if self.needed.contains(&id) => self.reencoded += 1,
             Ok(PutEffect::Unchanged) => self.unchanged += 1,
             Ok(PutEffect::Replaced) if self.to_reencode.contains(&id) => self.reencoded += 1,
             Ok(PutEffect::Replaced) if self.same_picture.contains(&id) => self.updated.add(&id),

@@ -1,6 +1,7 @@
 //! What `omma index` works with from its beginning to its end: a source of pictures, a collection, and what is known of
 //! both.
 
+mod collection;
 mod id_conflicts;
 mod selection;
 mod table;
@@ -12,7 +13,7 @@ use std::time::Instant;
 
 use omma_client::proto::Collection;
 use omma_client::{Builder, Omma};
-use omma_common::error::Reason;
+use omma_common::ids::VectorId;
 use omma_common::shutdown::Shutdown;
 
 use crate::attributes::{AsText, AttributesById, Table};
@@ -31,6 +32,7 @@ use crate::sources::origin::Origin;
 use crate::sources::picture_file::{FileSelection, Inputs, Listing};
 use crate::sources::source::Source;
 use crate::tally::Tally;
+use collection::{ensure_collection, newest_incomplete_model};
 use id_conflicts::find_conflict;
 use selection::select;
 use table::{check_types, read_table};
@@ -41,6 +43,8 @@ pub(crate) struct Job<'a> {
     pub(crate) observer: Arc<dyn Observer>,
     /// The collection under its own name: a run stays with it, whatever happens to an alias.
     pub(crate) collection: Collection,
+    /// The newest model for which all files were looked up, since images without thumbnails need them again.
+    served_model: Option<VectorId>,
     source: Source,
     origin: Origin,
     selection: Arc<FileSelection>,
@@ -99,6 +103,7 @@ impl<'a> Job<'a> {
             args,
             omma,
             observer,
+            served_model: newest_incomplete_model(&collection),
             collection,
             source,
             origin,
@@ -114,14 +119,14 @@ impl<'a> Job<'a> {
         job.check(&listing).await?;
         let trust = match job.record.is_current(&job.collection.digest) {
             _ if args.check_all || args.reencode => RecordTrust::Nothing,
-            true if !args.include_expired => RecordTrust::Stored,
+            true if !args.include_expired && job.served_model.is_none() => RecordTrust::Stored,
             _ => RecordTrust::Digests,
         };
         Ok((job, listing, trust))
     }
 
-    /// Prepares a round of `--watch`. Returns whether the name on the command line stands for another collection now.
-    /// The ids stay the same there.
+    /// Prepares a round of `--watch`. Returns whether all files must be looked up again: the collection has a new model,
+    /// or the name on the command line stands for another collection now. The ids stay the same there.
     pub(crate) async fn follow(&mut self) -> Result<bool, SyncError> {
         let collection = self.omma.get_collection(&self.args.within.collection).await?;
         let is_other = (collection.uid, collection.create_time) != (self.collection.uid, self.collection.create_time);
@@ -131,8 +136,13 @@ impl<'a> Job<'a> {
             self.may_replace = self.args.replace;
             self.observer.note(&format!("{} is now the collection {}", self.args.within.collection, collection.name));
         }
+        let model = newest_incomplete_model(&collection);
+        let has_changed = is_other || model > self.served_model;
+        if has_changed {
+            self.served_model = model;
+        }
         self.collection = collection;
-        Ok(is_other)
+        Ok(has_changed)
     }
 
     /// Before the first run over a folder: fails if its ids seem to be another folder's and the user does not agree to
@@ -371,24 +381,4 @@ async fn open_record(
     let mut record = blocking("reading the list of indexed files", open).await?;
     record.observer = Some(observer.clone());
     Ok(record)
-}
-
-/// Creates the collection if it is missing, in the vector space of the cluster's encoder.
-async fn ensure_collection(omma: &Omma, name: &str, observer: &dyn Observer) -> Result<Collection, SyncError> {
-    let missing = match omma.get_collection(name).await {
-        Err(error) if error.reason() == Some(Reason::CollectionNotFound) => error,
-        found => return Ok(found?),
-    };
-    match omma.create_collection(name, None).await {
-        Ok(made) => {
-            observer.event(Event::CollectionCreated(name))?;
-            Ok(made)
-        }
-        // Another client has created it meanwhile.
-        Err(error) if error.reason() == Some(Reason::CollectionExists) => Ok(omma.get_collection(name).await?),
-        Err(error) => {
-            observer.note(&missing.to_string());
-            Err(error.into())
-        }
-    }
 }

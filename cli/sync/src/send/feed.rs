@@ -208,6 +208,7 @@ impl Feed<'_> {
         let mut tally = self.tally.lock();
         if attributes.is_some() {
             tally.same_picture.extend(image.filter(|_| other.is_none()).map(|_| id.clone()));
+            tally.needed.extend(image.filter(|image| image.needs_picture).map(|_| id.clone()));
         } else if self.settings.reencode {
             tally.to_reencode.insert(id.clone());
             return Ok(image.map(|image| image.attributes.clone()));

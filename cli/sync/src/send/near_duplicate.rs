@@ -1,7 +1,7 @@
 //! Tells a new version of a picture from another picture.
 
 use bytes::Bytes;
-use omma_client::proto::Hit;
+use omma_client::proto::{Collection, Hit, NamedVector};
 use omma_client::{ClientError, Omma, SearchOptions, query};
 
 use crate::error::is_unavailable;
@@ -21,12 +21,26 @@ pub(super) async fn is_near_duplicate(
     id: &str,
     picture: Bytes,
 ) -> Result<bool, ClientError> {
-    match omma.search(collection, query::picture(picture, HITS), &SearchOptions::default()).await {
+    let vector = surest_model(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
+    match omma.search(collection, query::using(query::picture(picture, HITS), vector), &SearchOptions::default()).await
+    {
         Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id && is_version(hit))),
         Err(error) if is_unavailable(&error) => Err(error),
         // The picture is damaged, or the key does not permit searches.
         Err(_) => Ok(false),
     }
+}
+
+/// The vector of the model that has seen most images; of several, the default. The default may have no model, or may not
+/// have seen the old version yet.
+fn surest_model(collection: &Collection) -> Option<String> {
+    let rank = |vector: &&NamedVector| (vector.image_count(), vector.name == collection.default_vector);
+    collection
+        .vectors
+        .iter()
+        .filter(|vector| !vector.model.is_empty())
+        .max_by_key(rank)
+        .map(|vector| vector.name.clone())
 }
 
 fn is_version(hit: &Hit) -> bool {
@@ -36,6 +50,17 @@ fn is_version(hit: &Hit) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn versions_are_compared_by_a_model_that_has_seen_them() {
+        let vectors = [("own", "", 9), ("a", "a", 9), ("b", "b", 9), ("slow", "slow", 8)].map(|(name, model, n)| {
+            NamedVector { name: name.into(), model: model.into(), image_count: Some(n), ..NamedVector::default() }
+        });
+        for (default, surest) in [("a", "a"), ("own", "b"), ("slow", "b")] {
+            let (vectors, default_vector) = (vectors.to_vec(), default.into());
+            assert_eq!(surest_model(&Collection { vectors, default_vector, ..Collection::default() }).unwrap(), surest);
+        }
+    }
 
     #[test]
     fn a_version_needs_a_high_score_and_any_relevance_must_agree() {

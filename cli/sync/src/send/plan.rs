@@ -6,7 +6,7 @@ use crate::attributes::Attributes;
 
 /// The attributes with which a picture is sent. `None`: the collection has the same picture with the same attributes
 /// under its id. The attributes of `given` are added to those that an image has, or replace them all with `replace`. An
-/// image that was stored as an embedding has no digest, so its picture is sent.
+/// image that was stored as an embedding has no digest, so its picture is sent; so is one that a model needs.
 pub(super) fn decide(
     digest: &[u8],
     stored: Option<&Image>,
@@ -16,7 +16,8 @@ pub(super) fn decide(
     let kept = stored.filter(|_| given.is_none() || !replace);
     let mut attributes = kept.map(|image| image.attributes.clone()).unwrap_or_default();
     attributes.extend(given.cloned().unwrap_or_default());
-    let is_same = |known: &Image| known.content_digest == digest && known.attributes == attributes;
+    let is_same =
+        |known: &Image| known.content_digest == digest && known.attributes == attributes && !known.needs_picture;
     if stored.is_some_and(is_same) { None } else { Some(attributes) }
 }
 
@@ -34,6 +35,8 @@ mod tests {
         let image = Image { content_digest: b"1".to_vec(), attributes: of(&[("n", 1)]), ..Image::default() };
         let embedding = Image { content_digest: vec![], ..image.clone() };
         assert_eq!(decide(b"1", Some(&image), None, false), None);
+        let needed = Image { needs_picture: true, ..image.clone() };
+        assert_eq!(decide(b"1", Some(&needed), None, true), Some(of(&[("n", 1)])));
         assert_eq!(decide(b"2", Some(&image), None, false), Some(of(&[("n", 1)])));
         assert_eq!(decide(b"2", Some(&embedding), None, true), Some(of(&[("n", 1)])));
         assert_eq!(decide(b"2", None, None, false), Some(of(&[])));
