@@ -31,9 +31,9 @@ pub(crate) struct Global {
 /// Settings of the encoder.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct EncoderArgs {
-    /// A model's name, such as siglip2, which understands sentences; or a model's folder; or efficientnet-lite0-512: the
-    /// built-in model with embeddings that take less than half of the memory. The models of `omma model list` are
-    /// downloaded once; `omma model get` fetches others. If left out: the built-in model.
+    /// The model that new collections begin with: a name of `omma model list`, which is downloaded once; or a model's
+    /// folder. If left out: the built-in model. It is fixed at the first start; `omma collection add-model` adds others
+    /// at any time.
     #[arg(long, value_name = "NAME|FOLDER", env = "OMMA_MODEL")]
     pub(crate) model: Option<PathBuf>,
     /// Device that runs the model: auto, cpu, or cuda:N.

@@ -8,7 +8,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::args::Global;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, get, index, keys, list, model, search, serve, status,
+    Context, alias, certs, cluster, collection, delete, get, index, jobs, keys, list, model, search, serve, status,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::Output;
@@ -65,7 +65,7 @@ pub(crate) enum Command {
     Search(search::SearchArgs),
     /// Show what a cluster does: add pictures, search, kill a node, keep searching
     Demo(demo::DemoArgs),
-    /// Show nodes, shard groups, their leaders, and whether replicas agree
+    /// Show nodes, models, shard groups, their leaders, and whether replicas agree
     Status,
     /// List a collection's images, ordered by id, by age or by an attribute
     List(list::ListArgs),
@@ -82,19 +82,21 @@ pub(crate) enum Command {
     /// Drain and remove nodes, set the number of shard groups, show and pause moves
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Create, show, list, change and delete collections
+    /// Create, show, list, change and delete collections; add and drop their models
     #[command(subcommand)]
     Collection(collection::CollectionCommand),
+    /// List long work, such as adding a model; wait for it, pause, resume or cancel it
+    Jobs(jobs::JobsArgs),
     /// Give collections other names, and switch these in one step
     #[command(subcommand)]
     Alias(alias::AliasCommand),
-    /// Measure how well a collection finds images of the same class
+    /// Measure how well a collection, with each of its models, finds images of the same class
     ///
     /// Each labelled image is a query, and is left out of its answer. Precision is the share of the first K hits that
     /// are of its class. Recall is the share of its class that is among them. Average precision also depends on the
     /// order of the first 1,000 hits. Hits without a label are ignored.
     Eval(eval::EvalArgs),
-    /// Fetch models that find pictures by descriptions of whole scenes
+    /// List and fetch models; hand them to the cluster, and delete them there
     #[command(subcommand)]
     Model(model::ModelCommand),
     /// Create API keys
@@ -139,6 +141,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Status => status::run(&context).await,
         Command::Cluster(command) => cluster::run(&context, command).await,
         Command::Collection(command) => collection::run(&context, command).await,
+        Command::Jobs(args) => jobs::run(&context, args).await,
         Command::Model(command) => model::run(&context, command).await,
         Command::Alias(command) => alias::run(&context, command).await,
         Command::Eval(args) => eval::run(&context, args).await,
@@ -192,6 +195,7 @@ mod tests {
             &["omma", "search", "--text", "a red bicycle", "--less-id", "a", "--group-by", "product"],
             &["omma", "search", "a.jpg", "b.jpg", "--id", "a", "--less", "c.jpg", "--less-weight", "2"],
             &["omma", "search", "--text", "a vase", "--text", "flowers", "--only-alike"],
+            &["omma", "search", "--model", "a,b:0.5", "--model", "c", "a.jpg"],
         ] {
             assert!(Cli::try_parse_from(ok).is_ok(), "{ok:?}");
         }
@@ -199,6 +203,8 @@ mod tests {
             &["omma", "search"][..],
             &["omma", "search", "--less-text", "snow"],
             &["omma", "search", "a.jpg", "-k", "0"],
+            &["omma", "search", "a.jpg", "--model", "a:0"],
+            &["omma", "search", "a.jpg", "--model", "a,"],
             &["omma", "search", "a.jpg", "-k", "1001"],
             &["omma", "search", "a.jpg", "--min-score", "1.5"],
             &["omma", "search", "a.jpg", "--consistency", "strong"],

@@ -7,6 +7,11 @@ pub(crate) fn bar(total: u64, what: &'static str) -> ProgressBar {
     styled(total, "{prefix} [{bar:32}] {pos}/{len} ({per_sec}, {eta} left) {msg}").with_prefix(what)
 }
 
+/// A progress bar for `total` bytes.
+pub(crate) fn bytes(total: u64) -> ProgressBar {
+    styled(total, "[{bar:32}] {decimal_bytes}/{decimal_total_bytes} ({decimal_bytes_per_sec}, {eta} left) {msg}")
+}
+
 /// A progress bar with a template of indicatif.
 pub(crate) fn styled(total: u64, template: &str) -> ProgressBar {
     let bar = ProgressBar::new(total);

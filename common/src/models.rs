@@ -8,7 +8,7 @@ use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
 /// Advice for those whose words the built-in model does not know, without a full stop.
 pub const SENTENCES_ADVICE: &str =
-    "`omma model get siglip2` fetches a model that understands whole sentences, in many languages";
+    "`omma collection add-model COLLECTION siglip2` adds a model that understands whole sentences, in many languages";
 
 /// A model with a short name, in its publisher's repository.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

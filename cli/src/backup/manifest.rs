@@ -11,7 +11,8 @@ use crate::exit::CliError;
 use crate::store::Store;
 use crate::store::layout::MANIFEST;
 
-pub(crate) const FORMAT: u32 = 1;
+/// Format 1 had no named vectors, and is still read.
+pub(crate) const FORMAT: u32 = 2;
 
 /// Largest accepted manifest. A backup of a billion images has about 4,000 parts.
 const LARGEST: u64 = 64 << 20;
@@ -24,6 +25,9 @@ pub(crate) struct GroupManifest {
     pub(crate) cluster_id: String,
     /// Id of the collection. Its cluster never reuses it.
     pub(crate) collection_uid: u64,
+    /// Ids of the collection's named vectors. Empty in format 1.
+    #[serde(default)]
+    pub(crate) vector_ids: Vec<u32>,
     /// Epoch of the cluster map that assigned the slots to the groups.
     pub(crate) map_epoch: u64,
     pub(crate) group_id: u32,
@@ -124,8 +128,8 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
     let damaged = |error| format!("is damaged: {error}");
     match serde_json::from_str::<Versioned>(json).map_err(damaged)?.format {
-        FORMAT => serde_json::from_str(json).map_err(damaged),
-        other => Err(format!("has format {other}; this version reads {FORMAT}")),
+        1..=FORMAT => serde_json::from_str(json).map_err(damaged),
+        other => Err(format!("has format {other}; this version reads 1 to {FORMAT}")),
     }
 }
 
@@ -181,8 +185,10 @@ mod tests {
         json["expiry_attribute"] = "until".into();
         let Ok(Finished::Collection(manifest)) = decode(&encode(&json).unwrap()) else { panic!("it is not read") };
         assert_eq!(manifest.settings.options().expiry_attribute, "until");
+        let vectors = manifest.settings.vectors();
+        assert!(matches!(&vectors[..], [only] if only.id == 1 && only.space().dimension == 4), "{vectors:?}");
         assert!(!manifest.groups[0].is_of("", 1) && !manifest.groups[0].is_of("a", 1), "its cluster is unknown");
-        json["format"] = 2.into();
-        assert!(decode::<Finished>(&encode(&json).unwrap()).unwrap_err().contains("has format 2"));
+        json["format"] = 3.into();
+        assert!(decode::<Finished>(&encode(&json).unwrap()).unwrap_err().contains("has format 3"));
     }
 }

@@ -9,6 +9,7 @@ mod series;
 mod settings;
 mod summary;
 mod take;
+mod vectors;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;

@@ -28,11 +28,13 @@ pub(super) struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// Returns the manifest of a group that an earlier run finished, if it is of the same collection, all its parts are
-    /// intact, and the slots are still assigned to the same groups.
+    /// Returns the manifest of a group that an earlier run finished, if it is of the same collection with the same
+    /// vectors, all its parts are intact, and the slots are still assigned to the same groups.
     pub(super) async fn kept(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
         let fits = |g: &GroupManifest| {
-            g.is_of(self.cluster_id, self.collection.uid) && (g.map_epoch, g.group_id) == (self.map_epoch, group)
+            g.is_of(self.cluster_id, self.collection.uid)
+                && (g.map_epoch, g.group_id) == (self.map_epoch, group)
+                && g.vector_ids == vector_ids(self.collection)
         };
         let checking = async {
             let found = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
@@ -78,6 +80,10 @@ impl Source<'_> {
     async fn new_snapshot(&self, group: u32) -> Result<GroupBackup, CliError> {
         let begun = self.omma.begin_backup(&self.collection.name, &[group]).await?;
         check_same(&begun, self.cluster_id, self.collection)?;
+        // A name may stand for another model by now.
+        if begun.collection.as_ref().map(vector_ids) != Some(vector_ids(self.collection)) {
+            return Err(CliError::Failed("the collection's vectors have changed: run the backup again".into()));
+        }
         let snapshot = begun.group_backups.into_iter().next().filter(|_| begun.map_epoch == self.map_epoch);
         snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
     }
@@ -87,8 +93,10 @@ impl Source<'_> {
         let GroupBackup { group_id, applied_index, image_count, .. } = *snapshot;
         let (mut images, mut digest, mut parts, mut page_token) = (0, SetDigest::default(), Vec::new(), String::new());
         loop {
-            let page = self.omma.read_backup(&self.collection.name, &snapshot.backup_token, &page_token).await?;
-            for image in &page.images {
+            let mut page = self.omma.read_backup(&self.collection.name, &snapshot.backup_token, &page_token).await?;
+            for image in &mut page.images {
+                // The manifest will not know a vector that was added as the backup began.
+                image.embeddings.retain(|embedding| self.collection.vectors.iter().any(|v| v.name == embedding.vector));
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
                 images += 1;
@@ -118,6 +126,7 @@ impl Source<'_> {
             format: FORMAT,
             cluster_id: self.cluster_id.to_owned(),
             collection_uid: self.collection.uid,
+            vector_ids: vector_ids(self.collection),
             map_epoch: self.map_epoch,
             group_id,
             applied_index,
@@ -128,6 +137,10 @@ impl Source<'_> {
         manifest::write(self.store, &layout::group_manifest(group_id), &group).await?;
         Ok(group)
     }
+}
+
+fn vector_ids(collection: &Collection) -> Vec<u32> {
+    collection.vectors.iter().map(|vector| vector.id).collect()
 }
 
 /// Checks that snapshots are of `collection`, and not of another one that has its name by now.

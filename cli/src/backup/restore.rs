@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::manifest::{self, ClusterManifest, Finished, Manifest};
 use super::summary::Summary;
 use super::take::open_member;
-use super::{send, series};
+use super::{send, series, vectors};
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::store::BackupLocation;
@@ -33,10 +33,20 @@ pub(crate) struct RestoreArgs {
     /// have the backup's settings.
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
+    #[command(flatten)]
+    flags: Flags,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+struct Flags {
     /// Continue an interrupted restore of the same backup. This undoes changes and deletions that were made in its
     /// collections since.
     #[arg(long)]
     resume: bool,
+    /// Do without the models that the cluster lacks. Their vectors keep their embeddings, but take neither pictures nor
+    /// words.
+    #[arg(long)]
+    without_models: bool,
 }
 
 pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliError> {
@@ -45,9 +55,9 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
     let Summary { json, text } = match (finished, args.name) {
         (Finished::Collection(manifest), name) => {
             let name = name.as_ref().unwrap_or(&manifest.collection);
-            collection(&context.connect().await?, &store, &manifest, name, args.resume).await?
+            collection(&context.connect().await?, &store, &manifest, name, args.flags).await?
         }
-        (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.resume).await?,
+        (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.flags).await?,
         (Finished::Cluster(_), Some(_)) => {
             let (place, one) = (&store.location, store.location.of(&format!("{}NAME", layout::COLLECTIONS)));
             let text = format!("{place} is a backup of all collections, and --as names one: use --from {one}");
@@ -73,35 +83,49 @@ async fn collection(
     store: &Store,
     manifest: &Manifest,
     name: &str,
-    resume: bool,
+    flags: Flags,
 ) -> Result<Summary, CliError> {
-    let into = match existing(omma, name, manifest, resume).await? {
+    let settings = &manifest.settings;
+    let into = match existing(omma, name, manifest, flags.resume).await? {
         Some(collection) => collection,
-        None => omma.create_collection_with(name, manifest.settings.options()).await?,
+        None => {
+            vectors::create(omma, name, settings, vectors::prepare(omma, settings, flags.without_models).await?).await?
+        }
     };
+    vectors::adjust(omma, &into, settings).await?;
     let expired = send::images(omma, store, manifest, &into).await?;
+    let jobs = vectors::fill(omma, name).await?;
     let restored = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
-    Ok(Summary {
-        json: json!({ "collection": name, "images": manifest.images, "expired": expired, "digest": manifest.digest }),
-        text: match expired {
-            0 => format!("{restored}."),
-            1 => format!("{restored}; 1 of them has expired."),
-            _ => format!("{restored}; {} of them have expired.", thousands(expired)),
-        },
-    })
+    let mut text = match expired {
+        0 => format!("{restored}."),
+        1 => format!("{restored}; 1 of them has expired."),
+        _ => format!("{restored}; {} of them have expired.", thousands(expired)),
+    };
+    for (vector, job) in &jobs {
+        text += &format!("\n{vector} had not seen all of them: job {job} fills it. See `omma jobs`.");
+    }
+    let (images, job_ids): (_, Vec<_>) = (manifest.images, jobs.iter().map(|(_, job)| job).collect());
+    let json = json!({ "collection": name, "images": images, "expired": expired, "digest": manifest.digest, "job_ids": job_ids });
+    Ok(Summary { json, text })
 }
 
-/// Restores all collections and then their aliases. Changes nothing if any name is in use.
-async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, resume: bool) -> Result<Summary, CliError> {
+/// Restores all collections and then their aliases. Stores nothing if any name is in use, or a model is missing.
+async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, flags: Flags) -> Result<Summary, CliError> {
+    let mut to_create = Vec::new();
     for (name, digest) in &whole.collections {
         let (_, manifest) = member(store, name, digest).await?;
-        existing(omma, name, &manifest, resume).await?;
+        if existing(omma, name, &manifest, flags.resume).await?.is_none() {
+            to_create.push(manifest.settings);
+        }
     }
     check_aliases(omma, &whole.aliases).await?;
+    for settings in &to_create {
+        vectors::prepare(omma, settings, flags.without_models).await?;
+    }
     let (mut collections, mut lines): (Vec<Value>, Vec<String>) = Default::default();
     for (name, digest) in &whole.collections {
         let (store, manifest) = member(store, name, digest).await?;
-        let Summary { json, text } = collection(omma, &store, &manifest, name, resume).await?;
+        let Summary { json, text } = collection(omma, &store, &manifest, name, flags).await?;
         collections.push(json);
         lines.push(text);
     }

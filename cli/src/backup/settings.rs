@@ -1,13 +1,20 @@
 //! The settings of a collection, as a manifest has them.
 
 use omma_client::CollectionOptions;
-use omma_client::proto::{Collection, Quantization, VectorSpace};
+use omma_client::proto::{Collection, NamedVector, Quantization, VectorSpace};
+use omma_common::ids::{FIRST_VECTOR, VectorId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Settings {
+    /// That of the default vector, as is the dimension.
     vector_space: String,
     dimension: u32,
+    /// Empty in format 1, which has one vector without a name.
+    #[serde(default)]
+    vectors: Vec<Vector>,
+    #[serde(default)]
+    default_vector: String,
     /// Name of the enum value in the protocol.
     #[serde(default)]
     quantization: String,
@@ -19,11 +26,43 @@ pub(crate) struct Settings {
     expiry_attribute: String,
 }
 
+/// A named vector.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Vector {
+    pub(super) name: String,
+    pub(super) id: VectorId,
+    pub(super) vector_space: String,
+    dimension: u32,
+    /// Empty: callers supply the embeddings.
+    pub(super) model: String,
+    pub(super) background: bool,
+}
+
+impl Vector {
+    fn of(vector: NamedVector) -> Self {
+        let NamedVector { name, id, vector_space, model, background, state: _, image_count: _ } = vector;
+        let VectorSpace { id: vector_space, dimension } = vector_space.unwrap_or_default();
+        Self { name, id, vector_space, dimension, model, background }
+    }
+
+    pub(super) fn space(&self) -> VectorSpace {
+        VectorSpace { id: self.vector_space.clone(), dimension: self.dimension }
+    }
+
+    /// Whether this vector's embeddings would be restored into `other`. Those of the first vector have no name.
+    fn fits(&self, other: &Self) -> bool {
+        self.space() == other.space()
+            && if self.id == FIRST_VECTOR { other.id == self.id } else { other.name == self.name }
+    }
+}
+
 impl Settings {
     pub(super) fn of(collection: &Collection) -> Self {
         // The pattern names every field, so that a new setting does not compile until backups keep it.
         let Collection {
             vector_space,
+            vectors,
+            default_vector,
             quantization,
             without_thumbnails,
             picture_url,
@@ -36,16 +75,37 @@ impl Settings {
             thumbnail_bytes: _,
         } = collection.clone();
         let VectorSpace { id: vector_space, dimension } = vector_space.unwrap_or_default();
+        let vectors = vectors.into_iter().map(Vector::of).collect();
         let quantization = Quantization::try_from(quantization).unwrap_or_default().as_str_name().to_owned();
-        Self { vector_space, dimension, quantization, without_thumbnails, picture_url, expiry_attribute }
+        Self {
+            vector_space,
+            dimension,
+            vectors,
+            default_vector,
+            quantization,
+            without_thumbnails,
+            picture_url,
+            expiry_attribute,
+        }
     }
 
-    /// The options that create such a collection.
+    /// At least one, the oldest first.
+    pub(super) fn vectors(&self) -> Vec<Vector> {
+        let (vector_space, dimension) = (self.vector_space.clone(), self.dimension);
+        let only = Vector { id: FIRST_VECTOR, vector_space, dimension, ..Vector::default() };
+        if self.vectors.is_empty() { vec![only] } else { self.vectors.clone() }
+    }
+
+    /// Empty in format 1.
+    pub(super) fn default_vector(&self) -> &str {
+        &self.default_vector
+    }
+
+    /// The options that create such a collection, except for its vectors.
     pub(super) fn options(&self) -> CollectionOptions {
-        let Self { vector_space: id, dimension, quantization: _, without_thumbnails, picture_url, expiry_attribute } =
-            self.clone();
-        let (vector_space, quantization) = (Some(VectorSpace { id, dimension }), self.quantization());
-        CollectionOptions { vector_space, quantization, without_thumbnails, picture_url, expiry_attribute }
+        let Self { without_thumbnails, picture_url, expiry_attribute, .. } = self.clone();
+        let (vector_space, vectors, quantization) = (None, Vec::new(), self.quantization());
+        CollectionOptions { vector_space, vectors, quantization, without_thumbnails, picture_url, expiry_attribute }
     }
 
     fn quantization(&self) -> Quantization {
@@ -56,12 +116,24 @@ impl Settings {
         }
     }
 
-    /// Each setting in which `collection` differs, as in `dimension is 2 instead of 4`.
+    /// Each setting in which `collection` differs, as in `without_thumbnails is true instead of false`. The default vector
+    /// does not count, since a restore sets it.
     pub(super) fn differences(&self, collection: &Collection) -> Vec<String> {
         let wanted = Self { quantization: self.quantization().as_str_name().to_owned(), ..self.clone() };
-        let [wanted, actual] = [wanted, Self::of(collection)].map(|settings| serde_json::json!(settings));
-        let differing = wanted.as_object().into_iter().flatten().filter(|(name, value)| actual[name] != **value);
-        differing.map(|(name, value)| format!("{name} is {} instead of {value}", actual[name])).collect()
+        let actual = Self::of(collection);
+        let [ours, theirs] = [&wanted, &actual].map(Self::vectors);
+        let vectors_fit = ours.len() == theirs.len() && ours.iter().zip(&theirs).all(|(a, b)| a.fits(b));
+        let list = |vectors: &[Vector]| {
+            let one = |v: &Vector| format!("{} (vector_space {}, dimension {})", v.name, v.vector_space, v.dimension);
+            vectors.iter().map(|vector| one(vector).trim().to_owned()).collect::<Vec<_>>().join(" and ")
+        };
+        let vectors = (!vectors_fit).then(|| format!("it has {} instead of {}", list(&theirs), list(&ours)));
+        let [wanted, actual] = [wanted, actual].map(|settings| serde_json::json!(settings));
+        let is_about_vectors = |name: &str| name.contains("vector") || name == "dimension";
+        let all = wanted.as_object().into_iter().flatten();
+        let differing = all.filter(|(name, value)| !is_about_vectors(name) && actual[name] != **value);
+        let others = differing.map(|(name, value)| format!("{name} is {} instead of {value}", actual[name]));
+        vectors.into_iter().chain(others).collect()
     }
 }
 
@@ -76,5 +148,26 @@ mod tests {
         assert!(old.differences(&collection).is_empty());
         let expiring = Settings { expiry_attribute: "until".into(), ..old };
         assert_eq!(expiring.differences(&collection), [r#"expiry_attribute is "" instead of "until""#]);
+    }
+
+    #[test]
+    fn embeddings_are_never_restored_into_another_vector() {
+        let with = |vectors: &[(&str, u32, &str)]| {
+            let vector = |&(name, id, space): &(&str, u32, &str)| {
+                let vector_space = Some(VectorSpace { id: space.into(), dimension: 2 });
+                NamedVector { name: name.into(), id, vector_space, ..NamedVector::default() }
+            };
+            Collection { vectors: vectors.iter().map(vector).collect(), ..Collection::default() }
+        };
+        let backup = Settings::of(&with(&[("a", 1, "x"), ("b", 5, "y")]));
+        assert!(backup.differences(&with(&[("first", 1, "x"), ("b", 2, "y")])).is_empty());
+        for other in [
+            &[("a", 1, "x")][..],
+            &[("a", 1, "x"), ("b", 2, "z")],
+            &[("a", 1, "x"), ("c", 2, "y")],
+            &[("a", 2, "x"), ("b", 3, "y")],
+        ] {
+            assert_eq!(backup.differences(&with(other)).len(), 1, "{other:?}");
+        }
     }
 }

@@ -2,14 +2,14 @@
 
 use clap::Args;
 use omma_client::filter;
-use omma_client::proto::Filter;
+use omma_client::proto::{Filter, JobState};
 use serde_json::json;
 
 use super::Context;
 use super::nothing_found::{compared, tell_wrong_name};
 use crate::args::InCollection;
 use crate::exit::CliError;
-use crate::output::note;
+use crate::job_progress;
 use crate::text::count;
 
 #[derive(Debug, Args)]
@@ -18,7 +18,8 @@ pub(crate) struct DeleteArgs {
     #[arg(required_unless_present = "filter", num_args = 1..=omma_common::limits::MAX_IDS)]
     ids: Vec<String>,
     /// Delete all images whose attributes satisfy this filter; see `omma search --help`. `omma count` shows beforehand
-    /// how many. If a shard node or a coordinator fails meanwhile, all of them are deleted, but the reported number may be too low.
+    /// how many. A job of the cluster deletes them, and goes on if this command is interrupted: see `omma jobs`. If a shard
+    /// node fails meanwhile, the reported number may be too low.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse, conflicts_with = "ids")]
     filter: Option<Filter>,
     #[command(flatten)]
@@ -29,12 +30,12 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
     let omma = context.connect().await?;
     let collection = &args.within.collection;
     let (deleted, absent) = if let Some(filter) = args.filter {
-        let progress = |deleted, left| {
-            if left > 0 {
-                note(format!("omma: {deleted} deleted, {left} to go"));
-            }
-        };
-        let deleted = omma.delete_matching(collection, filter.clone(), progress).await?;
+        let mut job = omma.start_deletion(collection, filter.clone()).await?;
+        if job.state() != JobState::Done {
+            job = job_progress::follow(&omma, job.job_id).await?;
+            job_progress::outcome(&omma, &job).await?;
+        }
+        let deleted = job.done_count;
         if deleted == 0 {
             tell_wrong_name(&omma, collection, compared(&filter)).await?;
         }

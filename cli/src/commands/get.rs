@@ -22,7 +22,7 @@ pub(crate) struct GetArgs {
     ids: Vec<String>,
     #[command(flatten)]
     within: InCollection,
-    /// Include the embeddings (with --json).
+    /// Include the embeddings (with --json): `embedding` is that of the collection's first vector, `embeddings` has the others.
     #[arg(long)]
     embedding: bool,
     /// Write the thumbnail of the first image, a small JPEG, to this file.
@@ -52,6 +52,9 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         || json!({ "images": images, "missing": missing }),
         || if images.is_empty() { String::new() } else { table(&images) },
     )?;
+    for Image { id, .. } in images.iter().filter(|image| image.needs_picture) {
+        note(format!("omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"));
+    }
     for id in &missing {
         note(format!("omma: there is no image {id:?} in {}", args.within.collection));
     }

@@ -7,6 +7,7 @@ pub(crate) mod collection;
 pub(crate) mod delete;
 pub(crate) mod get;
 pub(crate) mod index;
+pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod list;
 pub(crate) mod model;

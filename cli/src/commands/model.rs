@@ -1,28 +1,49 @@
-//! `omma model …`: fetches models from their publishers.
+//! `omma model …`: fetches models from their publishers, and manages those of the cluster.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use omma_client::proto::{Collection, ListModelsResponse};
 use omma_common::models::{self, RECOMMENDED, Recommended};
 use serde_json::json;
 
 use super::Context;
 use crate::exit::{CliError, blocking};
+use crate::handover::{self, MODEL_HELP};
 use crate::hub::{self, Record, Repository};
 use crate::table::Table;
 use crate::text::thousands;
 
-const OTHER_MODELS: &str = "`omma model get OWNER/NAME` fetches any other size of SigLIP, SigLIP 2, CLIP or DINOv2";
+const OTHER_MODELS: &str = "any other size of SigLIP, SigLIP 2, CLIP or DINOv2 goes by its repository, OWNER/NAME";
+
+/// How long `omma model list` waits for a cluster, which it does not need.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ModelCommand {
-    /// Fetch a model from its publisher, for `omma serve --model NAME`
+    /// Fetch a model from its publisher to this machine
     ///
     /// An interrupted download goes on where it ended. Each file is checked against the digest that the hub has for it.
     /// Files in the cache of the hub's own tools are not fetched again.
     Get(GetArgs),
-    /// List the recommended models, with their licences
+    /// List the recommended models with their licences, and the cluster's models
     List,
+    /// Hand a model to the cluster without adding it to a collection
+    ///
+    /// Admins of single collections can then add it, and backups that need it can be restored.
+    Add {
+        #[arg(help = MODEL_HELP)]
+        model: String,
+        /// Its name in the cluster, if another model has its own.
+        #[arg(long = "as", value_name = "NAME")]
+        name: Option<String>,
+    },
+    /// Delete a model from the cluster that no collection uses
+    Delete {
+        /// Its name in the cluster.
+        name: String,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -44,7 +65,16 @@ pub(crate) struct GetArgs {
 pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), CliError> {
     match command {
         ModelCommand::Get(args) => get(context, args).await,
-        ModelCommand::List => list(context),
+        ModelCommand::List => list(context).await,
+        ModelCommand::Add { model, name } => {
+            let model = handover::model(&context.connect().await?, &model, name.as_deref()).await?;
+            context.output.result(|| json!(model), || format!("The cluster has the model {}.", model.name))
+        }
+        ModelCommand::Delete { name } => {
+            context.connect().await?.delete_model(&name).await?;
+            let text = || format!("Deleted the model {name} from the cluster.");
+            context.output.result(|| json!({ "name": name, "deleted": true }), text)
+        }
     }
 }
 
@@ -54,10 +84,15 @@ pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
     // Checking the files of a model that is there would take seconds at each start.
     let is_missing = |name: &&str| !model.exists() && !models::folder(name).is_some_and(|folder| folder.exists());
     if let Some(name) = model.to_str().filter(|name| models::recommended(name).is_some()).filter(is_missing) {
-        let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
-        fetch(&GetArgs { name: name.to_owned(), to: None, revision: None, hub }).await?;
+        fetch_named(name).await?;
     }
     Ok(())
+}
+
+/// Does what `omma model get NAME` does. Returns the model's folder.
+pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
+    let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
+    Ok(fetch(&GetArgs { name: name.to_owned(), to: None, revision: None, hub }).await?.0)
 }
 
 /// Fetches the model, or checks its files if it is there. Returns its folder.
@@ -111,15 +146,19 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
         let value = if args.to.is_some() { &place } else { name };
         format!(
             "{repository} at commit {revision} is in {place}.\nLicence: {}.\n\n\
-             Embeddings of different models cannot be compared, so give it a new data folder and index your pictures there:\n  \
-             omma serve --model {value} --data NEW_FOLDER",
+             To add it to a collection:\n  omma collection add-model COLLECTION {value}",
             licence.unwrap_or("see the repository")
         )
     };
     context.output.result(json, human)
 }
 
-fn list(context: &Context) -> Result<(), CliError> {
+async fn list(context: &Context) -> Result<(), CliError> {
+    let asking = async {
+        let omma = context.client().timeout(PATIENCE).retries(0).connect().await?;
+        tokio::try_join!(omma.list_models(), omma.list_collections())
+    };
+    let cluster = tokio::time::timeout(PATIENCE, asking).await.ok();
     let fetched = |model: &Recommended| models::folder(model.name).filter(|folder| folder.is_dir());
     let json = || {
         let model = |model: &Recommended| {
@@ -129,7 +168,8 @@ fn list(context: &Context) -> Result<(), CliError> {
                 "folder": fetched(model),
             })
         };
-        json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>() })
+        let of_cluster = cluster.as_ref().and_then(|answer| answer.as_ref().ok()).map(|(models, _)| models);
+        json!({ "models": RECOMMENDED.iter().map(model).collect::<Vec<_>>(), "cluster": of_cluster })
     };
     let human = || {
         let mut table = Table::new(&["name", "for", "repository", ">MB", "licence", "measured", "fetched"]);
@@ -141,9 +181,27 @@ fn list(context: &Context) -> Result<(), CliError> {
             table.row(cells.map(str::to_owned));
         }
         let built_in = "The built-in model needs no download; it finds things by their English names, not scenes.";
-        format!("{}\n{OTHER_MODELS}.\n{built_in}", table.render())
+        let of_cluster = match &cluster {
+            Some(Ok((models, collections))) => format!("\n\nIn the cluster:\n{}", cluster_table(models, collections)),
+            Some(Err(error)) if !omma_sync::is_unavailable(error) => format!("\n\nThe cluster's are unknown: {error}"),
+            _ => String::new(),
+        };
+        let how = "`omma collection add-model COLLECTION NAME` adds one to a collection";
+        format!("{}\n{how}; {OTHER_MODELS}.\n{built_in}{of_cluster}", table.render())
     };
     context.output.result(json, human)
+}
+
+fn cluster_table(listed: &ListModelsResponse, collections: &[Collection]) -> String {
+    let mut table = Table::new(&["name", "vector space", ">dimension", "used by"]);
+    for model in &listed.models {
+        let space = model.vector_space.clone().unwrap_or_default();
+        let uses = |collection: &&Collection| collection.vectors.iter().any(|vector| vector.model == model.name);
+        let users = collections.iter().filter(uses).map(|collection| collection.name.as_str());
+        let users: Vec<_> = users.chain((model.name == listed.default_model).then_some("new collections")).collect();
+        table.row([model.name.clone(), space.id, space.dimension.to_string(), users.join(", ")]);
+    }
+    table.render()
 }
 
 #[cfg(test)]

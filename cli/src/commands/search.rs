@@ -5,9 +5,12 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use omma_client::proto::weighted_target::Target as Part;
-use omma_client::proto::{Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings};
+use omma_client::proto::{
+    Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedVector,
+};
 use omma_client::{SearchOptions, filter, query};
 use omma_common::error::Reason;
+use omma_common::ids::check_collection_name;
 use omma_common::limits::{DEFAULT_K, MAX_K};
 use omma_common::models::SENTENCES_ADVICE;
 use omma_sync::{Limits, scale_to_fit};
@@ -17,7 +20,7 @@ use super::{Context, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::table::Table;
-use crate::text::{duration, proto_duration};
+use crate::text::{count, duration, proto_duration};
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filters())]
@@ -26,6 +29,10 @@ pub(crate) struct SearchArgs {
     target: TargetArgs,
     #[command(flatten)]
     within: InCollection,
+    /// The collection's model or vector to search with; its default if left out. Several give one ranking, as in
+    /// "siglip2,dinov2-small:2". A weight is from 0.001 to 100, and 1 if left out.
+    #[arg(long = "model", visible_alias = "vector", value_name = "NAME[:WEIGHT]", value_delimiter = ',', value_parser = weighted)]
+    vectors: Vec<WeightedVector>,
     /// Number of hits.
     #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
@@ -117,6 +124,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
         accuracy: args.accuracy,
         filter: args.filter,
+        vectors: args.vectors,
         group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
         ..query::mixture(parts.clone(), args.k)
     };
@@ -140,14 +148,14 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
             value["nothing_found"] = json!(why);
             value
         };
-        return context.output.result(for_programs, || human(&answer, format!("{why}\n")));
+        return context.output.result(for_programs, || human(collection, &answer, format!("{why}\n")));
     }
     if let Some(GroupBy { attribute, .. }) = &query.group_by
         && !answer.hits.iter().any(|hit| hit.attributes.contains_key(attribute))
     {
         nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
-    context.output.result(|| json!(answer), || human(&answer, hits(&answer)))
+    context.output.result(|| json!(answer), || human(collection, &answer, hits(&answer)))
 }
 
 async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
@@ -191,6 +199,14 @@ fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
     if values.is_empty() { Err(CliError::Usage(format!("{} holds no numbers", path.display()))) } else { Ok(values) }
 }
 
+/// Reads `NAME` or `NAME:WEIGHT`.
+pub(crate) fn weighted(text: &str) -> Result<WeightedVector, String> {
+    let (name, weight) = text.split_once(':').map_or((text, None), |(name, weight)| (name, Some(weight)));
+    check_collection_name(name).map_err(|problem| format!("the name {problem}"))?;
+    let weight = weight.map(number(0.001, 100.0)).transpose().map_err(|problem| format!("the weight {problem}"))?;
+    Ok(WeightedVector { name: name.to_owned(), weight })
+}
+
 pub(crate) fn number(least: f32, most: f32) -> impl Fn(&str) -> Result<f32, String> + Clone {
     move |text| match text.parse::<f32>() {
         Ok(number) if (least..=most).contains(&number) => Ok(number),
@@ -199,10 +215,15 @@ pub(crate) fn number(least: f32, most: f32) -> impl Fn(&str) -> Result<f32, Stri
 }
 
 /// Formats an answer: the hits or why there are none, then timings and shard groups that are missing.
-fn human(answer: &SearchResponse, found: String) -> String {
+fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
     let mut out = found;
     if !answer.unknown_words.is_empty() {
-        out.push_str(&format!("\nUnknown words, ignored: {}.\n{SENTENCES_ADVICE}.\n", answer.unknown_words.join(", ")));
+        let advice = SENTENCES_ADVICE.replace("COLLECTION", collection);
+        out.push_str(&format!("\nUnknown words, ignored: {}.\n{advice}.\n", answer.unknown_words.join(", ")));
+    }
+    if answer.unseen_count > 0 {
+        let (unseen, models) = (count(answer.unseen_count, "image", "images"), answer.vectors.join(" or "));
+        out.push_str(&format!("\nHits may be missing: {models} has not seen {unseen} yet. See `omma jobs`.\n"));
     }
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));

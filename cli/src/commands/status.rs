@@ -1,19 +1,40 @@
-//! `omma status`: shows nodes and shard groups.
+//! `omma status`: shows nodes, models and shard groups.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use futures::future::join_all;
 use indicatif::DecimalBytes;
+use omma_client::Omma;
 use omma_client::proto::{GetClusterStatusResponse, GroupStatus, NodeState, NodeStatus};
 
 use super::Context;
+use super::collection::show;
 use crate::exit::CliError;
 use crate::json;
 use crate::table::Table;
 use crate::text::{duration, hex, proto_duration, thousands};
 
+/// Most collections that are shown.
+const COLLECTIONS: usize = 20;
+/// How long the status waits for them: it is needed most when the cluster cannot answer.
+const PATIENCE: Duration = Duration::from_secs(1);
+
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
-    let status = context.connect().await?.status().await?;
-    context.output.result(|| serde_json::json!(status), || human(&status))
+    let omma = context.connect().await?;
+    let status = omma.status().await?;
+    let collections = if context.output.json { String::new() } else { collections(&omma.with_timeout(PATIENCE)).await };
+    context.output.result(|| serde_json::json!(status), || human(&status) + &collections)
+}
+
+/// The vectors of the first collections, as far as the cluster tells them in time.
+async fn collections(omma: &Omma) -> String {
+    let mut listed = omma.list_collections().await.unwrap_or_default();
+    let more = if listed.len() > COLLECTIONS { "`omma collection list` shows all collections.\n" } else { "" };
+    listed.truncate(COLLECTIONS);
+    let counted = listed.into_iter().map(async |listed| omma.get_collection(&listed.name).await.unwrap_or(listed));
+    let counted = join_all(counted).await;
+    if counted.is_empty() { String::new() } else { format!("\n{}{more}", show::table(&counted)) }
 }
 
 fn human(status: &GetClusterStatusResponse) -> String {
@@ -22,7 +43,7 @@ fn human(status: &GetClusterStatusResponse) -> String {
         None => "unknown".to_owned(),
     };
     format!(
-        "Cluster {}, epoch {}, coordinator {}\nVector space {space}\n{}{}{}\n{}\n{}",
+        "Cluster {}, epoch {}, coordinator {}\nVector space {space}\n{}{}{}\n{}\n{}{}",
         status.cluster_id,
         status.epoch,
         status.version,
@@ -30,6 +51,7 @@ fn human(status: &GetClusterStatusResponse) -> String {
         text_towers(&status.nodes),
         if status.moves_paused { "Moves are paused: `omma cluster resume` resumes them\n" } else { "" },
         nodes(status),
+        models(&status.nodes),
         groups(status)
     )
 }
@@ -75,6 +97,25 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
         ]);
     }
     table.render()
+}
+
+/// A row for each model on each node, unless the nodes have only the model that they were started with.
+fn models(nodes: &[NodeStatus]) -> String {
+    let mut all: Vec<_> = nodes.iter().flat_map(|node| node.models.iter().map(move |model| (model, node))).collect();
+    if all.iter().all(|(model, node)| model.loaded && node.models.len() == 1) {
+        return String::new();
+    }
+    all.sort_by_key(|(model, _)| &model.name);
+    let mut table = Table::new(&["model", "node", ">encoded", "state"]);
+    for (model, node) in all {
+        let state = match model.problem.as_str() {
+            _ if model.loaded => "loaded".to_owned(),
+            "" => "NOT LOADED".to_owned(),
+            problem => format!("NOT LOADED: {problem}"),
+        };
+        table.row([model.name.clone(), node.address.clone(), thousands(model.images_encoded), state]);
+    }
+    table.render() + "\n"
 }
 
 fn groups(status: &GetClusterStatusResponse) -> String {
@@ -145,7 +186,7 @@ fn short(node_id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::{Agreement, EncoderStatus, ReplicaRole, ReplicaStatus, VectorSpace};
+    use omma_client::proto::{Agreement, EncoderStatus, ModelStatus, ReplicaRole, ReplicaStatus, VectorSpace};
 
     use super::*;
 
@@ -177,6 +218,7 @@ mod tests {
                     vector_space: space("other"),
                     ..Default::default()
                 }),
+                models: vec![ModelStatus { name: "big".into(), problem: "no memory".into(), ..Default::default() }],
                 node_id: 1,
                 address: "a:1".into(),
                 reachable: true,
@@ -190,6 +232,7 @@ mod tests {
         for part in [
             "DIFFERENT",
             "NO LEADER",
+            "NOT LOADED: no memory",
             "WRONG MODEL: a:1",
             "unreachable",
             "a:1",

@@ -39,8 +39,8 @@ const COLLECTION: &str = "photos";
 const START_BOUND: Duration = Duration::from_secs(120);
 /// One picture of this many is stored only during the outage.
 const HELD_BACK: usize = 5;
-const SENTENCES_HINT: &str =
-    "\n`omma demo --model siglip2` also searches by whole sentences; it downloads 1.5 GB once.";
+const SENTENCES_HINT: &str = "\n`omma demo --model siglip2` also searches by whole sentences; it downloads 1.5 GB once. \
+     `omma collection add-model COLLECTION siglip2` adds that model to a collection of your own.";
 
 /// Starts a coordinator and three shard nodes on loopback, stores pictures, searches with altered copies of them, kills
 /// a node with SIGKILL and reports the effects. With `--model siglip2` it also searches by sentences.

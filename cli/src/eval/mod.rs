@@ -1,6 +1,8 @@
 //! `omma eval`: measures how well a collection finds images of the same class.
 
 mod measure;
+mod models;
+mod report;
 mod run;
 mod worst;
 
@@ -10,16 +12,17 @@ use std::path::PathBuf;
 use clap::Args;
 use omma_common::limits::MAX_K;
 use omma_sync::read_column;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use crate::args::InCollection;
 use crate::commands::Context;
 use crate::commands::search::number;
 use crate::exit::{CliError, blocking};
 use crate::output::note;
-use crate::table::Table;
 use crate::text::count;
-use measure::{Labels, Quality};
+use measure::Labels;
+use models::Combination;
+use report::{as_json, as_tables};
 use run::{Outcome, Variant};
 
 /// Names of the column with the class. The first existing one is used.
@@ -47,10 +50,14 @@ pub(crate) struct EvalArgs {
     /// How thoroughly to search; see `omma search --help`.
     #[arg(long, value_name = "FACTOR", value_parser = number(0.1, 100.0))]
     accuracy: Option<f32>,
+    /// Also measure these models together, as in "siglip2,dinov2-small:2"; repeat it for other combinations. Each model of
+    /// the collection is measured alone anyway, or only the default if there is an --against flag.
+    #[arg(long = "model", value_name = "NAME[:WEIGHT],…", value_parser = Combination::parse)]
+    combinations: Vec<Combination>,
     /// Compare with this collection. It must have the same ids.
     #[arg(long, value_name = "NAME")]
     against: Option<String>,
-    /// Compare with another server, such as one with another model.
+    /// Compare with another server.
     #[arg(long, value_name = "URL")]
     against_endpoint: Option<String>,
     /// Compare with searches of this accuracy.
@@ -65,16 +72,11 @@ pub(crate) struct EvalArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliError> {
-    let read = move || read_column(&args.labels, args.label.as_deref(), &CLASS_COLUMNS);
+    let (path, label) = (args.labels.clone(), args.label.clone());
+    let read = move || read_column(&path, label.as_deref(), &CLASS_COLUMNS);
     let labels = by_id(blocking("reading the table", read).await?.map_err(CliError::Usage)?, &args.prefix);
     let (k, queries) = (args.k as usize, args.queries as usize);
-    let mut outcomes = Vec::new();
-    let collection = &args.within.collection;
-    let mut sides = vec![side(context, collection, None, args.accuracy).await?];
-    if args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some() {
-        let (endpoint, accuracy) = (args.against_endpoint.as_ref(), args.against_accuracy.or(args.accuracy));
-        sides.push(side(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
-    }
+    let (sides, mut outcomes) = (sides(context, &args).await?, Vec::new());
     for (place, side) in sides.iter().enumerate() {
         let worst = if place == 0 { usize::from(args.worst) } else { 0 };
         let outcome = side.measure(&labels, k, queries, worst).await?;
@@ -107,12 +109,30 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
             json!({ "k": k, "runs": runs, "contact_sheet": sheet.as_ref().map(|path| path.display().to_string()) })
         },
         || {
-            let names: Vec<_> = sides.iter().map(|side| side.name.as_str()).collect();
-            let legend = if names.len() > 1 { format!("{}\n\n", names.join(" / ")) } else { String::new() };
             let sheet = sheet.as_ref().map(|path| format!("\nThe worst queries: {}\n", path.display()));
-            format!("{legend}{}{}", as_table(&outcomes, k), sheet.unwrap_or_default())
+            format!("{}{}", as_tables(&sides, &outcomes, k), sheet.unwrap_or_default())
         },
     )
+}
+
+/// All that is compared; the collection with its default model comes first.
+async fn sides(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliError> {
+    let collection = &args.within.collection;
+    let own = side(context, collection, None, args.accuracy).await?;
+    let has_rival = args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some();
+    let found = own.omma.get_collection(collection).await?;
+    let (chosen, warnings) = models::choose(&found, !has_rival, &args.combinations).map_err(CliError::Usage)?;
+    warnings.iter().for_each(|warning| note(format!("omma: {warning}")));
+    let with = |Combination { name, vectors }| {
+        let name = if has_rival { format!("{}: {name}", own.name) } else { name };
+        Variant { name, vectors, ..own.clone() }
+    };
+    let mut sides = if chosen.len() > 1 { chosen.into_iter().map(with).collect() } else { vec![own.clone()] };
+    if has_rival {
+        let (endpoint, accuracy) = (args.against_endpoint.as_ref(), args.against_accuracy.or(args.accuracy));
+        sides.push(side(context, args.against.as_ref().unwrap_or(collection), endpoint, accuracy).await?);
+    }
+    Ok(sides)
 }
 
 /// One side of the comparison. `endpoint`: another server than usual.
@@ -130,7 +150,13 @@ async fn side(
     if let Some(accuracy) = accuracy {
         name.push_str(&format!(" with accuracy {accuracy}"));
     }
-    Ok(Variant { omma: context.connect().await?, collection: collection.to_owned(), accuracy, name })
+    Ok(Variant {
+        omma: context.connect().await?,
+        collection: collection.to_owned(),
+        accuracy,
+        vectors: Vec::new(),
+        name,
+    })
 }
 
 /// The class of each image by its id, which is its name in the table after the prefix.
@@ -156,54 +182,6 @@ fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome) {
             count(outcome.crowded as u64, "query", "queries")
         ));
     }
-}
-
-fn as_json(side: &Variant, outcome: &Outcome) -> Value {
-    let quality = |(queries, quality): (usize, Quality)| {
-        json!({
-            "queries": queries,
-            "precision": quality.precision,
-            "recall": quality.recall,
-            "mean_average_precision": quality.average_precision,
-        })
-    };
-    let classes: Map<_, _> =
-        outcome.means.by_class().map(|(class, means)| (class.to_owned(), quality(means))).collect();
-    let worst = |judged: &run::QueryResult| {
-        let average_precision = judged.quality.average_precision;
-        json!({ "id": judged.id, "class": judged.class, "average_precision": average_precision })
-    };
-    json!({
-        "collection": side.collection,
-        "accuracy": side.accuracy,
-        "images": outcome.images,
-        "all": quality(outcome.means.all()),
-        "classes": classes,
-        "worst": outcome.worst.iter().map(worst).collect::<Vec<_>>(),
-    })
-}
-
-/// A row for each class, the worst first, and one for all.
-fn as_table(outcomes: &[Outcome], k: usize) -> String {
-    let mut table = Table::new(&["class", ">queries", ">precision", ">recall", ">average precision"]);
-    let mut row = |class: &str, means: Vec<Option<(usize, Quality)>>| {
-        let cell = |of: fn(&Quality) -> f64| {
-            let one = |mean: &Option<(usize, Quality)>| {
-                mean.as_ref().map_or_else(|| "–".to_owned(), |(_, quality)| format!("{:.3}", of(quality)))
-            };
-            means.iter().map(one).collect::<Vec<_>>().join(" / ")
-        };
-        let queries = means.iter().flatten().next().map_or(0, |(queries, _)| *queries);
-        let cells = [cell(|q| q.precision), cell(|q| q.recall), cell(|q| q.average_precision)];
-        table.row([class.to_owned(), queries.to_string()].into_iter().chain(cells));
-    };
-    let mut classes: Vec<_> = outcomes[0].means.by_class().collect();
-    classes.sort_by(|(_, (_, a)), (_, (_, b))| a.average_precision.total_cmp(&b.average_precision));
-    for (class, _) in classes {
-        row(class, outcomes.iter().map(|outcome| outcome.means.of_class(class)).collect());
-    }
-    row("all", outcomes.iter().map(|outcome| Some(outcome.means.all())).collect());
-    format!("Precision and recall are of the first {k} hits.\n{}", table.render())
 }
 
 #[cfg(test)]

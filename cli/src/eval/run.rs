@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use omma_client::proto::{Query, WeightedVector};
 use omma_client::{ClientError, Omma, ReadOptions, SearchOptions, query};
+use omma_common::error::Reason;
 use omma_common::limits::{MAX_IDS, MAX_K};
-use tonic::Code;
 
 use super::measure::{Labels, Means, Quality, judge};
 use crate::exit::CliError;
@@ -16,11 +17,14 @@ const PER_CALL: usize = 4;
 /// Requests that run at once.
 const CALLS: usize = 4;
 
+#[derive(Clone)]
 pub(super) struct Variant {
     pub(super) omma: Omma,
     pub(super) collection: String,
     /// `accuracy` of the searches; `None` is the server's default.
     pub(super) accuracy: Option<f32>,
+    /// The vectors that searches compare; none for the collection's default.
+    pub(super) vectors: Vec<WeightedVector>,
     /// Name in the report.
     pub(super) name: String,
 }
@@ -76,11 +80,11 @@ impl Variant {
         let mut asked: Vec<(&String, &String)> = labels.iter().collect();
         asked.sort_unstable();
         let asked = spread(asked, queries);
-        let bar = progress::bar(asked.len() as u64, "eval");
+        let bar = progress::bar(asked.len() as u64, "eval").with_message(self.name.clone());
         let calls = asked.chunks(PER_CALL).map(|some| {
             let query = |(id, _): &(&String, &String)| {
                 let query = query::stored((*id).clone(), MAX_K);
-                omma_client::proto::Query { accuracy: self.accuracy, ..query }
+                Query { accuracy: self.accuracy, vectors: self.vectors.clone(), ..query }
             };
             let (queries, bar) = (some.iter().map(query).collect(), &bar);
             async move {
@@ -96,8 +100,8 @@ impl Variant {
         for ((id, class), answer) in answers.into_iter().flatten() {
             let hits = match answer {
                 Ok(answer) => answer.hits,
-                // The image was deleted after the lookup.
-                Err(error) if error.code() == Code::NotFound => continue,
+                // The image was deleted after the lookup, or lacks the vector.
+                Err(error) if error.reason() == Some(Reason::ImageNotFound) => continue,
                 Err(error) => return Err(error.into()),
             };
             let relevant = sizes.get(class.as_str()).copied().unwrap_or_default().saturating_sub(1);

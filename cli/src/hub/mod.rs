@@ -114,8 +114,7 @@ impl<'a> Repository<'a> {
             0 => note(format!("{name} is in the hub's cache on this machine; checking its files …")),
             bytes => note(format!("Fetching {} MB from {hub}/{name} …", thousands((bytes / 1_000_000).max(1)))),
         }
-        let template = "[{bar:32}] {decimal_bytes}/{decimal_total_bytes} ({decimal_bytes_per_sec}, {eta} left) {msg}";
-        let progress = progress::styled(total_size(files.iter()), template);
+        let progress = progress::bytes(total_size(files.iter()));
         for file in files {
             let to = folder.join(&file.path);
             progress.set_message(file.path.clone());

@@ -1,0 +1,178 @@
+//! `omma collection …`: creates, shows, changes and deletes collections.
+
+pub(super) mod show;
+mod vectors;
+
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use omma_client::proto::{NewVector, Quantization, VectorSpace};
+use omma_client::{CollectionChanges, CollectionOptions, Omma};
+use omma_common::limits::MAX_DIMENSION;
+use serde_json::json;
+
+use super::Context;
+use crate::exit::CliError;
+use crate::handover;
+use show::{describe, expired, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CollectionCommand {
+    /// Create a collection
+    Create(CreateArgs),
+    /// Show one collection with its models, and count its images
+    #[command(visible_alias = "show")]
+    Get {
+        /// Name of the collection.
+        name: String,
+    },
+    /// List all collections
+    List,
+    /// Change settings of a collection
+    Update {
+        /// Name of the collection.
+        name: String,
+        #[command(flatten)]
+        changes: Changes,
+    },
+    /// Add a model to a collection, which answers all the while
+    ///
+    /// The command fetches the model if it must, and hands it to the cluster. A job computes its embeddings from the
+    /// thumbnails. Once the model has seen every image, it is the default. Ctrl-C leaves the job running.
+    AddModel(vectors::AddModelArgs),
+    /// Add a vector whose embeddings you compute yourself
+    AddVector(vectors::AddVectorArgs),
+    /// Drop a model or another vector from a collection, and delete its embeddings
+    #[command(visible_alias = "drop-vector")]
+    DropModel(vectors::DropArgs),
+    /// Delete a collection and every image in it
+    Delete {
+        /// Name of the collection.
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Name of the collection: 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
+    name: String,
+    /// The collection's model, as for `omma collection add-model`. Repeat it for several; the first is the default. If
+    /// left out: the model that the cluster was started with.
+    #[arg(long = "model", value_name = "MODEL", conflicts_with = "vector_space")]
+    models: Vec<String>,
+    /// Id of the vector space, for embeddings that are computed elsewhere.
+    #[arg(long, value_name = "ID", requires = "dimension")]
+    vector_space: Option<String>,
+    /// Dimension of the embeddings in that vector space.
+    #[arg(long, value_name = "N", requires = "vector_space", value_parser = dimension())]
+    dimension: Option<u32>,
+    /// Precision of the vectors in the index; the shard nodes' setting if left out (i16 by default). i8 takes half the
+    /// memory, and finds fewer of the best hits if many images are nearly the same.
+    #[arg(long, value_name = "KIND", value_parser = quantization())]
+    quantization: Option<Quantization>,
+    /// Store no thumbnails (about 14 KB each). The web page and `omma get --thumbnail` then have no pictures to show,
+    /// and a model that is added later needs all pictures again.
+    #[arg(long)]
+    without_thumbnails: bool,
+    /// URL of the original pictures, with {id} for an image's id: https://example.org/photos/{id}.
+    #[arg(long, value_name = "URL")]
+    picture_url: Option<String>,
+    /// Attribute with the time at which an image expires. From then on it is no longer found, and soon after it is
+    /// deleted.
+    #[arg(long, value_name = "ATTRIBUTE")]
+    expiry_attribute: Option<String>,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = true)]
+pub(crate) struct Changes {
+    /// Attribute with the time at which an image expires; see `omma collection create --help`. Images whose time has
+    /// already passed are no longer found from now on.
+    #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "no_expiry")]
+    expiry_attribute: Option<String>,
+    /// Images no longer expire.
+    #[arg(long)]
+    no_expiry: bool,
+    /// URL of the original pictures; see `omma collection create --help`.
+    #[arg(long, value_name = "URL")]
+    picture_url: Option<String>,
+    /// The model or vector that searches use unless they name others. If it is still filling, they miss images.
+    #[arg(long, visible_alias = "default-vector", value_name = "NAME")]
+    default_model: Option<String>,
+}
+
+fn dimension() -> impl TypedValueParser<Value = u32> {
+    clap::value_parser!(u32).range(1..=i64::from(MAX_DIMENSION))
+}
+
+/// Precision of the vectors in HNSW graphs. Hits are always ranked by the exact embeddings.
+fn quantization() -> impl TypedValueParser<Value = Quantization> {
+    let kinds = [("i16", "2 bytes per dimension"), ("i8", "1 byte per dimension: the least memory")];
+    PossibleValuesParser::new(kinds.map(|(name, help)| PossibleValue::new(name).help(help)))
+        .map(|name| Quantization::from_str_name(&format!("QUANTIZATION_{}", name.to_uppercase())).unwrap_or_default())
+}
+
+pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result<(), CliError> {
+    let omma = context.connect().await?;
+    match command {
+        CollectionCommand::Create(args) => create(context, &omma, args).await,
+        CollectionCommand::Get { name } => {
+            let collection = omma.get_collection(&name).await?;
+            let expired = expired(&omma, &collection).await?;
+            let for_programs = || {
+                let mut value = json!(collection);
+                value["expired_count"] = json!(expired);
+                value
+            };
+            context.output.result(for_programs, || describe(&collection, expired))
+        }
+        CollectionCommand::List => {
+            let all = omma.list_collections().await?;
+            context.output.result(
+                || json!({ "collections": all }),
+                || if all.is_empty() { "There are no collections yet.".into() } else { table(&all) },
+            )
+        }
+        CollectionCommand::Update { name, changes } => {
+            let changes = CollectionChanges {
+                expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
+                picture_url: changes.picture_url,
+                default_vector: changes.default_model,
+            };
+            let changed = omma.update_collection(&name, changes).await?;
+            context.output.result(|| json!(changed), || describe(&changed, 0))
+        }
+        CollectionCommand::AddModel(args) => vectors::add_model(context, &omma, args).await,
+        CollectionCommand::AddVector(args) => vectors::add_vector(context, &omma, args).await,
+        CollectionCommand::DropModel(args) => vectors::drop(context, &omma, args).await,
+        CollectionCommand::Delete { name } => {
+            omma.delete_collection(&name).await?;
+            let text = || format!("Deleted the collection {name} and every image in it.");
+            context.output.result(|| json!({ "name": name, "deleted": true }), text)
+        }
+    }
+}
+
+async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), CliError> {
+    // A model may take long to fetch, so what is sure to fail fails first.
+    if !args.models.is_empty() {
+        let name = &args.name;
+        omma_common::ids::check_collection_name(name).map_err(|e| CliError::Usage(format!("the name {name:?} {e}")))?;
+        if omma.get_collection(name).await.is_ok() {
+            return Err(CliError::Failed(format!("{name} exists: `omma collection add-model` adds a model to it")));
+        }
+    }
+    let mut vectors = Vec::new();
+    for named in &args.models {
+        vectors.push(NewVector { model: handover::model(omma, named, None).await?.name, ..NewVector::default() });
+    }
+    let options = CollectionOptions {
+        vector_space: args.vector_space.zip(args.dimension).map(|(id, dimension)| VectorSpace { id, dimension }),
+        vectors,
+        quantization: args.quantization.unwrap_or_default(),
+        without_thumbnails: args.without_thumbnails,
+        picture_url: args.picture_url.unwrap_or_default(),
+        expiry_attribute: args.expiry_attribute.unwrap_or_default(),
+    };
+    let made = omma.create_collection_with(&args.name, options).await?;
+    context.output.result(|| json!(made), || describe(&made, 0))
+}

@@ -1,0 +1,95 @@
+//! Describes collections and their vectors.
+
+use omma_client::Omma;
+use omma_client::proto::{Collection, NamedVector};
+
+use crate::exit::CliError;
+use crate::json;
+use crate::table::Table;
+use crate::text::{count, thousands};
+
+/// One collection, of whose images so many have `expired`.
+pub(super) fn describe(collection: &Collection, expired: u64) -> String {
+    let images = collection.image_count.map(|n| format!(" has {} and", count(n, "image", "images")));
+    let created = collection.create_time.map(|time| prost_types::Timestamp { nanos: 0, ..time });
+    format!(
+        "{}{} was created at {}.\n\n{}{}",
+        collection.name,
+        images.unwrap_or_default(),
+        created.unwrap_or_default(),
+        rows(std::slice::from_ref(collection), false),
+        expiry(collection, expired)
+    )
+}
+
+/// A row for each vector of each collection.
+pub(in crate::commands) fn table(collections: &[Collection]) -> String {
+    rows(collections, true)
+}
+
+fn rows(collections: &[Collection], is_named: bool) -> String {
+    let is_counted = collections.iter().any(|collection| collection.image_count.is_some());
+    let columns = ["collection", "vector", "model", "state", ">dimension", "vector space", ">images"];
+    let shown = usize::from(!is_named)..columns.len() - usize::from(!is_counted);
+    let mut table = Table::new(&columns[shown.clone()]);
+    for collection in collections {
+        // Only the first row of a collection names it.
+        let mut name = collection.name.clone();
+        for vector in &collection.vectors {
+            let space = vector.vector_space.clone().unwrap_or_default();
+            let cells = [
+                std::mem::take(&mut name),
+                vector.name.clone(),
+                if vector.model.is_empty() { "(supplied)".into() } else { vector.model.clone() },
+                state(vector, collection),
+                space.dimension.to_string(),
+                space.id,
+                vector.image_count.map(thousands).unwrap_or_default(),
+            ];
+            table.row(cells[shown.clone()].to_vec());
+        }
+    }
+    table.render()
+}
+
+/// "ready, default"
+fn state(vector: &NamedVector, collection: &Collection) -> String {
+    let background = if vector.background { ", background" } else { "" };
+    let default = if vector.name == collection.default_vector { ", default" } else { "" };
+    format!("{}{background}{default}", json::name(vector.state()))
+}
+
+/// Number of images that have expired, but are still counted because they are not deleted yet.
+pub(super) async fn expired(omma: &Omma, collection: &Collection) -> Result<u64, CliError> {
+    if collection.expiry_attribute.is_empty() {
+        return Ok(0);
+    }
+    let found = omma.count_images(&collection.name, None, vec![], 0).await?.image_count;
+    Ok(collection.image_count().saturating_sub(found))
+}
+
+/// Explains when images of the collection expire, if they do.
+fn expiry(collection: &Collection, expired: u64) -> String {
+    let has_expired = match expired {
+        0 => String::new(),
+        n => format!(" Already expired, still counted here, and soon deleted: {}.", count(n, "image", "images")),
+    };
+    match collection.expiry_attribute.as_str() {
+        "" => String::new(),
+        name => format!("\nImages expire at the time in their attribute {name}.{has_expired}\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expiry_is_explained() {
+        let collection = |name: &str| Collection { expiry_attribute: name.into(), ..Collection::default() };
+        assert_eq!(expiry(&collection(""), 0), "");
+        assert_eq!(expiry(&collection("until"), 0), "\nImages expire at the time in their attribute until.\n");
+        let some = expiry(&collection("until"), 3);
+        assert!(some.contains("until. Already expired, still counted here, and soon deleted: 3 images."), "{some}");
+    }
+}

@@ -1,0 +1,111 @@
+//! Adds and drops the models of a collection, and vectors without a model.
+
+use clap::Args;
+use omma_client::Omma;
+use omma_client::proto::{Collection, NewVector, VectorSpace};
+use omma_common::ids::check_collection_name;
+use omma_common::limits::MAX_VECTORS;
+use omma_common::models::name_in_cluster;
+use serde_json::json;
+
+use super::show::describe;
+use crate::commands::Context;
+use crate::exit::CliError;
+use crate::handover::{self, MODEL_HELP};
+use crate::job_progress::{follow, outcome};
+use crate::output::note;
+
+#[derive(Debug, Args)]
+pub(crate) struct AddModelArgs {
+    /// Name of the collection.
+    collection: String,
+    #[arg(help = MODEL_HELP)]
+    model: String,
+    /// Name by which searches choose it; the model's own if left out.
+    #[arg(long = "as", value_name = "NAME", value_parser = name)]
+    name: Option<String>,
+    /// Writes do not wait for this model. A job follows them, and searches say how many images it has not seen yet.
+    #[arg(long)]
+    background: bool,
+    /// Return as soon as the job has started; `omma jobs` shows how far it is.
+    #[arg(long)]
+    no_wait: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AddVectorArgs {
+    /// Name of the collection.
+    collection: String,
+    /// Name of the vector, by which puts and searches choose it.
+    #[arg(value_parser = name)]
+    name: String,
+    /// Dimension of its embeddings.
+    #[arg(long, value_name = "N", value_parser = super::dimension())]
+    dimension: u32,
+    /// Id of their vector space, such as the name and version of your model; the vector's name if left out.
+    #[arg(long, value_name = "ID")]
+    vector_space: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DropArgs {
+    /// Name of the collection.
+    collection: String,
+    /// Name of the vector, as `omma collection get` shows it: usually that of its model.
+    name: String,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    check_collection_name(text).map(|()| text.to_owned()).map_err(|problem| format!("it {problem}"))
+}
+
+pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs) -> Result<(), CliError> {
+    let before = omma.get_collection(&args.collection).await?;
+    check_addition(&before, &args).map_err(CliError::Failed)?;
+    let model = handover::model(omma, &args.model, args.name.as_deref()).await?.name;
+    // The same command goes on with an earlier one, even without its flags.
+    let there = before.vectors.iter().find(|vector| vector.model == model);
+    let name = args.name.or_else(|| there.map(|vector| vector.name.clone())).unwrap_or_else(|| model.clone());
+    let background = args.background || there.is_some_and(|vector| vector.background);
+    let vector = NewVector { name: name.clone(), model, background, vector_space: None };
+    let added = omma.add_vector(&args.collection, vector).await?;
+    let (job_id, collection) = (added.job_id, &args.collection);
+    let begun = format!("Job {job_id} fills {name} in {collection}");
+    if args.no_wait {
+        return context.output.result(|| json!(added), || format!("{begun}. `omma jobs wait {job_id}` follows it."));
+    }
+    note(format!("{begun}; searches and writes go on meanwhile."));
+    let job = follow(omma, job_id).await?;
+    let (text, after) = (outcome(omma, &job).await?, omma.get_collection(collection).await?);
+    context.output.result(|| json!({ "collection": after, "job_id": job_id, "job": job }), || text)
+}
+
+/// Finds what the cluster would refuse, before a large model is fetched and uploaded.
+fn check_addition(collection: &Collection, args: &AddModelArgs) -> Result<(), String> {
+    let (name, model) = (&collection.name, name_in_cluster(&args.model));
+    if *name != args.collection {
+        return Err(format!("{} is an alias: name its collection, {name}", args.collection));
+    }
+    if args.background && collection.without_thumbnails {
+        return Err(format!("--background needs thumbnails, and {name} keeps none"));
+    }
+    if collection.vectors.len() >= MAX_VECTORS && collection.vectors.iter().all(|vector| vector.model != model) {
+        return Err(format!("{name} has {MAX_VECTORS} vectors, and cannot have more: drop one first"));
+    }
+    Ok(())
+}
+
+pub(super) async fn add_vector(context: &Context, omma: &Omma, args: AddVectorArgs) -> Result<(), CliError> {
+    let space = VectorSpace { id: args.vector_space.unwrap_or_else(|| args.name.clone()), dimension: args.dimension };
+    let vector = NewVector { name: args.name, vector_space: Some(space), ..NewVector::default() };
+    let added = omma.add_vector(&args.collection, vector).await?;
+    context.output.result(|| json!(added), || describe(&added.collection.clone().unwrap_or_default(), 0))
+}
+
+pub(super) async fn drop(context: &Context, omma: &Omma, args: DropArgs) -> Result<(), CliError> {
+    let DropArgs { collection, name } = args;
+    let left = omma.drop_vector(&collection, &name).await?;
+    let text =
+        || format!("Dropped {name} and its embeddings from {collection}. The default is {}.", left.default_vector);
+    context.output.result(|| json!(left), text)
+}

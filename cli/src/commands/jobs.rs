@@ -1,0 +1,91 @@
+//! `omma jobs`: shows and controls the cluster's long work.
+
+use clap::{Args, Subcommand};
+use omma_client::proto::{Job, JobKind, JobState};
+use serde_json::json;
+
+use super::Context;
+use crate::exit::CliError;
+use crate::job_progress::{follow, outcome, rate, time_left};
+use crate::json;
+use crate::table::Table;
+use crate::text::thousands;
+
+#[derive(Debug, Args)]
+pub(crate) struct JobsArgs {
+    #[command(subcommand)]
+    command: Option<JobCommand>,
+    /// List only the jobs of this collection.
+    #[arg(long, short, value_name = "NAME")]
+    collection: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum JobCommand {
+    /// Show a job's progress until it is done, or has done all that it can for now
+    ///
+    /// Ctrl-C leaves the job running. The command fails if the job is cancelled.
+    Wait(JobId),
+    /// Pause a job, within a few seconds
+    Pause(JobId),
+    /// Resume a job where it was paused
+    Resume(JobId),
+    /// End a job for good; what it has done stays done
+    Cancel(JobId),
+}
+
+#[derive(Debug, Args)]
+struct JobId {
+    /// The job's number, as `omma jobs` shows it.
+    job: u64,
+}
+
+pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliError> {
+    let omma = context.connect().await?;
+    let job = match args.command {
+        None => {
+            let jobs = omma.list_jobs(args.collection.as_deref()).await?;
+            let for_people = || if jobs.is_empty() { "There are no jobs.".into() } else { table(&jobs) };
+            return context.output.result(|| json!({ "jobs": jobs }), for_people);
+        }
+        Some(JobCommand::Wait(JobId { job })) => {
+            // Only a job that exists can be said to go on.
+            let job = follow(&omma, omma.get_job(job).await?.job_id).await?;
+            let text = outcome(&omma, &job).await?;
+            return context.output.result(|| json!(job), || text);
+        }
+        Some(JobCommand::Pause(JobId { job })) => omma.pause_job(job).await?,
+        Some(JobCommand::Resume(JobId { job })) => omma.resume_job(job).await?,
+        Some(JobCommand::Cancel(JobId { job })) => omma.cancel_job(job).await?,
+    };
+    context.output.result(|| json!(job), || table(std::slice::from_ref(&job)))
+}
+
+/// A row for each job, and below them what keeps jobs from getting on.
+fn table(jobs: &[Job]) -> String {
+    let mut table = Table::new(&[">job", "collection", "work", "state", ">done", ">to do", ">rate", ">time left"]);
+    let mut notes = String::new();
+    for job in jobs {
+        let Job { job_id, collection, vector, problem, .. } = job;
+        let has_ended = matches!(job.state(), JobState::Done | JobState::Cancelled);
+        table.row([
+            job_id.to_string(),
+            collection.clone(),
+            if job.kind() == JobKind::FillVector { format!("fill {vector}") } else { "delete by filter".into() },
+            json::name(job.state()),
+            thousands(job.done_count),
+            if has_ended { String::new() } else { thousands(job.remaining_count) },
+            rate(job).unwrap_or_default(),
+            time_left(job).unwrap_or_default(),
+        ]);
+        if !has_ended && job.skipped_count > 0 {
+            let skipped = thousands(job.skipped_count);
+            notes +=
+                &format!("\nJob {job_id} needs pictures that have no thumbnail ({skipped}): run `omma index` again.");
+        }
+        if !has_ended && !problem.is_empty() {
+            notes += &format!("\nJob {job_id} has a problem, and tries again: {problem}");
+        }
+    }
+    table.render() + &notes
+}

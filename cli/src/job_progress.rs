@@ -1,0 +1,173 @@
+//! Follows a job, and describes it.
+
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use omma_client::proto::{Collection, Job, JobKind, JobState, VectorState};
+use omma_client::{ClientError, Omma};
+use omma_common::shutdown::Shutdown;
+use tokio::time::{Instant, sleep};
+
+use crate::exit::CliError;
+use crate::output::note;
+use crate::progress;
+use crate::text::{count, printable, proto_duration, thousands};
+
+/// Pause between two lines of progress where no bar can be shown, such as in a log.
+const LINE_EVERY: Duration = Duration::from_secs(30);
+/// Longest time that a waiting job gets to notice new pictures, and the pause between two looks at it.
+const WAKE_TIME: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(250);
+
+/// Shows the progress of a job until it has ended or can do no more for now. A signal ends only the waiting.
+pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
+    let bar = progress::styled(0, "[{bar:32}] {msg}");
+    let outcome = tokio::select! {
+        job = wait(omma, job_id, &bar) => job.map_err(CliError::from),
+        () = Shutdown::on_signals().begun() => Err(CliError::Interrupted),
+    };
+    bar.finish_and_clear();
+    if outcome.is_err() {
+        note(format!(
+            "Job {job_id} goes on in the cluster. `omma jobs wait {job_id}` follows it, and `omma jobs cancel {job_id}` ends it."
+        ));
+    }
+    outcome
+}
+
+async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, ClientError> {
+    let (mut last_line, mut last_obstacle, mut waits_since) = (Instant::now(), None, None);
+    let mut show = |job: &Job| {
+        bar.set_length((job.done_count + job.remaining_count).max(1));
+        bar.set_position(job.done_count);
+        bar.set_message(printable(&progress_line(job)));
+        if bar.is_hidden() && last_line.elapsed() >= LINE_EVERY {
+            last_line = Instant::now();
+            note(format!("Job {job_id}: {}", progress_line(job)));
+        }
+        if let Some(text) = obstacle(job).filter(|text| last_obstacle.as_ref() != Some(text)) {
+            bar.suspend(|| note(&text));
+            last_obstacle = Some(text);
+        }
+    };
+    loop {
+        let job = omma.wait_for_job(job_id, &mut show).await?;
+        let is_settled = job.state() != JobState::Waiting
+            || waits_since.get_or_insert_with(Instant::now).elapsed() >= WAKE_TIME
+            || is_up_to_date(&job, &omma.get_collection(&job.collection).await?);
+        if is_settled {
+            return Ok(job);
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its vector.
+fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
+    collection.vectors.iter().find(|vector| vector.name == job.vector).is_none_or(|vector| {
+        let lacking = collection.image_count().saturating_sub(vector.image_count());
+        lacking == job.skipped_count && (lacking > 0 || vector.state() == VectorState::Ready)
+    })
+}
+
+/// Why a job makes no progress.
+fn obstacle(job: &Job) -> Option<String> {
+    let Job { job_id, problem, .. } = job;
+    match job.state() {
+        JobState::Paused => Some(format!("Job {job_id} is paused: `omma jobs resume {job_id}` resumes it.")),
+        _ => (!problem.is_empty()).then(|| format!("Job {job_id} has a problem, and tries again: {problem}")),
+    }
+}
+
+/// "1,200 of 5,000 images, 35/s, 2 min left"
+fn progress_line(job: &Job) -> String {
+    let all = count(job.done_count + job.remaining_count, "image", "images");
+    let parts = [Some(format!("{} of {all}", thousands(job.done_count))), rate(job)];
+    parts.into_iter().chain([time_left(job).map(|time| time + " left")]).flatten().collect::<Vec<_>>().join(", ")
+}
+
+/// Images per second, if the job is running.
+pub(crate) fn rate(job: &Job) -> Option<String> {
+    match job.images_per_second {
+        rate if rate >= 10.0 => Some(format!("{}/s", thousands(rate.round() as u64))),
+        rate => (rate > 0.0).then(|| format!("{rate:.1}/s")),
+    }
+}
+
+/// The estimate, as roughly as it deserves.
+pub(crate) fn time_left(job: &Job) -> Option<String> {
+    Some(match proto_duration(Some(job.time_left.as_ref()?)).as_secs().max(1) {
+        seconds @ ..100 => format!("{seconds} s"),
+        seconds @ ..6000 => format!("{} min", (seconds + 30) / 60),
+        seconds => format!("{:.1} h", seconds as f64 / 3600.0),
+    })
+}
+
+/// Says what a job has come to that is no longer running. A cancelled one is an error.
+pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> {
+    let done = count(job.done_count, "image", "images");
+    match (job.state(), job.kind()) {
+        (JobState::Cancelled, _) => Err(CliError::Failed(format!("job {} was cancelled after {done}", job.job_id))),
+        (_, JobKind::FillVector) => Ok(filled(job, &omma.get_collection(&job.collection).await?)),
+        _ => Ok(format!("Deleted {done}.")),
+    }
+}
+
+fn filled(job: &Job, collection: &Collection) -> String {
+    let (name, model, default) = (&collection.name, &job.vector, &collection.default_vector);
+    let Some(vector) = collection.vectors.iter().find(|vector| vector.name == *model) else {
+        return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);
+    };
+    let all = count(collection.image_count(), "image", "images");
+    let mut lines = vec![match collection.image_count().saturating_sub(vector.image_count()) {
+        0 => format!("{model} has seen every image in {name} ({}).", thousands(vector.image_count())),
+        _ => format!("{model} has seen {} of {all} in {name}.", thousands(vector.image_count())),
+    }];
+    if job.skipped_count > 0 {
+        let skipped = count(job.skipped_count, "image has", "images have");
+        lines.push(format!("{skipped} no thumbnail. The next `omma index` sends just those pictures again."));
+    }
+    if vector.background && job.state() == JobState::Waiting {
+        lines.push(format!("Job {} follows new pictures in the background.", job.job_id));
+    }
+    let others: Vec<_> = collection.vectors.iter().filter(|v| v.name != *model && !v.model.is_empty()).collect();
+    lines.push(match others.as_slice() {
+        _ if default != model && vector.state() == VectorState::Filling => format!(
+            "Until then, {default} stays the default; `omma collection update {name} --default-model {model}` switches now."
+        ),
+        _ if default != model => format!("The default is {default}; `omma search --model {model}` uses this one."),
+        [old] if !vector.background => format!(
+            "It is the default now. `omma collection drop-model {name} {}` frees the space of the other model.",
+            old.name
+        ),
+        _ => "It is the default now.".into(),
+    });
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_client::proto::NamedVector;
+
+    use super::*;
+
+    #[test]
+    fn progress_has_what_is_known() {
+        let mut job = Job { done_count: 1200, remaining_count: 3800, ..Job::default() };
+        assert_eq!(progress_line(&job), "1,200 of 5,000 images");
+        (job.images_per_second, job.time_left) = (35.2, Duration::from_secs(108).try_into().ok());
+        assert_eq!(progress_line(&job), "1,200 of 5,000 images, 35/s, 2 min left");
+    }
+
+    #[test]
+    fn a_waiting_job_that_has_not_seen_the_latest_writes_is_waited_for() {
+        let is_up_to_date = |seen, skipped_count, state: VectorState| {
+            let vector = NamedVector { image_count: Some(seen), state: state.into(), ..NamedVector::default() };
+            let collection = Collection { image_count: Some(10), vectors: vec![vector], ..Collection::default() };
+            is_up_to_date(&Job { skipped_count, ..Job::default() }, &collection)
+        };
+        assert!(is_up_to_date(7, 3, VectorState::Filling) && is_up_to_date(10, 0, VectorState::Ready));
+        assert!(!is_up_to_date(10, 3, VectorState::Filling) && !is_up_to_date(10, 0, VectorState::Filling));
+        assert!(!is_up_to_date(9, 0, VectorState::Ready));
+    }
+}

@@ -1,0 +1,105 @@
+//! Adds, uses and drops models.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::{BUILT_IN, Home, PICTURES, said};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
+    let home = Home::start("adding").await?;
+    home.fails("collection add-model photos siglip2", "no collection")?;
+    home.says("index pictures", "6 new")?;
+    home.fails("collection add-model photos tiny/mistyped", "there is no folder")?;
+    home.fails("collection add-model photos pictures", "has no model.onnx")?;
+    home.says("collection add-model photos tiny/siglip", "It is the default now")?;
+    let again = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
+    ensure!(!again.contains("Handing"), "{again}");
+
+    for (flags, vectors) in
+        [("", json!(["siglip"])), (" --model efficientnet-lite0,siglip:2", json!([BUILT_IN, "siglip"]))]
+    {
+        let answer = home.json(&format!("search pictures/3.jpg{flags}"))?;
+        ensure!(answer["vectors"] == vectors && answer["hits"][0]["id"] == "3.jpg", "{answer}");
+    }
+    let labels: String = (0..PICTURES).map(|n| format!("{n}.jpg,class{}\n", n % 2)).collect();
+    std::fs::write(home.folder.join("labels.csv"), format!("file,label\n{labels}"))?;
+    let report = home.json("eval labels.csv --worst 0 --model siglip,efficientnet-lite0")?;
+    let runs = report["runs"].as_array().into_iter().flatten();
+    let runs: Vec<_> = runs.map(|run| json!([run["vectors"][0]["name"], run["vectors"][1]["name"]])).collect();
+    ensure!(json!(runs) == json!([["siglip", null], [BUILT_IN, null], ["siglip", BUILT_IN]]), "{report}");
+    home.says("status", "ready, default")?;
+
+    // Without its first vector, the collection still follows renamed and new files.
+    home.says("collection drop-model photos efficientnet-lite0", "The default is siglip")?;
+    std::fs::rename(home.folder.join("pictures/0.jpg"), home.folder.join("pictures/moved.jpg"))?;
+    home.draw(PICTURES)?;
+    home.says("index pictures --prune", "2 new, 5 unchanged")?;
+    let answer = home.json("search pictures/moved.jpg -k 100")?;
+    ensure!(answer["hits"][0]["id"] == "moved.jpg" && answer["hits"].as_array().map(Vec::len) == Some(7), "{answer}");
+
+    // Other weights in a folder of the same name are never taken for the cluster's.
+    std::fs::create_dir(home.folder.join("siglip"))?;
+    for file in std::fs::read_dir(home.folder.join("tiny/dinov2"))?.flatten() {
+        std::fs::copy(file.path(), home.folder.join("siglip").join(file.file_name()))?;
+    }
+    home.fails("collection add-model photos ./siglip", "--as")?;
+    home.says("model add ./siglip --as other", "has the model other")?;
+    home.fails("model delete siglip", "siglip")?;
+    home.says("model delete other", "Deleted")?;
+    ensure!(home.models().await? == [BUILT_IN, "siglip"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
+    let home = Home::start("thumbnails").await?;
+    home.says("collection create photos --without-thumbnails", "photos")?;
+    home.says("index pictures", "6 new")?;
+    home.says("index pictures", "6 unchanged")?;
+    home.fails("collection add-model photos tiny/dinov2 --background", "needs thumbnails")?;
+    let added = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
+    ensure!(added.contains("efficientnet-lite0 stays the default"), "{added}");
+    home.says("search pictures/1.jpg --model dinov2", "dinov2 has not seen 6 images")?;
+    home.says("index pictures/1.jpg", "1 with new embeddings")?;
+    home.says("index pictures", "5 with new embeddings, 1 unchanged")?;
+    home.says("jobs wait 1", "It is the default now")?;
+    ensure!(home.json("index pictures")?["bytes_sent"] == 0);
+
+    // A run that watches the folder notices the next model by itself.
+    let pictures = home.folder.join("pictures").display().to_string();
+    let watching = home.spawn("watch", &["index", &pictures, "--watch=100ms"])?;
+    said(&watching, "Watching").await?;
+    home.says("collection add-model photos tiny/clip --no-wait", "omma jobs wait 2")?;
+    said(&watching, "with new embeddings").await?;
+    home.says("jobs wait 2", "It is the default now").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
+    let home = Home::start("jobs").await?;
+    home.says("jobs", "There are no jobs")?;
+    home.says("collection create photos", "photos")?;
+    home.says("collection add-model photos tiny/dinov2 --background --as slow", "in the background")?;
+    home.says("jobs pause 1", "paused")?;
+    home.says("index pictures", "6 new")?;
+    let waiting = home.spawn("wait", &["jobs", "wait", "1"])?;
+    said(&waiting, "Job 1 is paused").await?;
+    waiting.signal("INT")?;
+    said(&waiting, "Job 1 goes on").await?;
+    let jobs = home.json("jobs")?;
+    ensure!(jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["vector"] == "slow", "{jobs}");
+
+    home.says("jobs resume 1", "fill slow")?;
+    home.says("jobs wait 1", "slow has seen every image in photos (6)")?;
+    home.says("jobs cancel 1", "cancelled")?;
+    home.fails("jobs wait 1", "was cancelled")?;
+    home.draw(PICTURES)?;
+    home.says("index pictures", "1 new")?;
+    home.says("collection add-model photos dinov2", "slow has seen every image in photos (7)")?;
+
+    std::fs::write(home.folder.join("sizes.csv"), "file,size\n1.jpg,3\n2.jpg,4\n")?;
+    home.says("index pictures --attributes sizes.csv", "2 with new attributes")?;
+    home.says("delete --where size>0", "Deleted 2 images")?;
+    home.says("jobs", "delete by filter").map(drop)
+}

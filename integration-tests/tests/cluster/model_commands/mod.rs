@@ -1,0 +1,126 @@
+//! Types the commands for models and jobs as a user does, against `omma serve` with tiny models.
+
+mod adding;
+mod backups;
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_client::Omma;
+use omma_integration_tests::folders::{binary, repository, target_folder};
+use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::ports::free_port;
+use omma_integration_tests::process::Process;
+use omma_integration_tests::runtime::onnxruntime;
+use omma_integration_tests::watchdog::Watchdog;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const BUILT_IN: &str = "efficientnet-lite0";
+const PICTURES: u64 = 6;
+
+/// A server, and the home of its user. That has the folder `pictures`, and links to the tiny models in `tiny`.
+struct Home {
+    folder: PathBuf,
+    endpoint: String,
+    _server: Process,
+    _watchdog: Watchdog,
+}
+
+impl Home {
+    async fn start(name: &str) -> Result<Self> {
+        let folder = target_folder()?.join("cluster-data").join(format!("commands-{name}-{}", std::process::id()));
+        std::fs::create_dir_all(folder.join("pictures"))?;
+        let watchdog = Watchdog::over(&folder)?;
+        std::os::unix::fs::symlink(repository().join("shard/encoder/models/fixtures/publishers"), folder.join("tiny"))?;
+        let address = format!("127.0.0.1:{}", free_port()?);
+        let arguments = vec![
+            "serve".to_owned(),
+            format!("--data={}", folder.join("data").display()),
+            format!("--listen={address}"),
+            format!("--shard-listen=127.0.0.1:{}", free_port()?),
+            format!("--onnxruntime={}", onnxruntime().await?.display()),
+            "--http=off".to_owned(),
+        ];
+        let server = Process::new("serve".to_owned(), binary("omma")?, arguments, folder.join("serve.log"), &folder);
+        server.start()?;
+        said(&server, "Omma answers at").await?;
+        let home = Self { folder, endpoint: format!("http://{address}"), _server: server, _watchdog: watchdog };
+        (0..PICTURES).try_for_each(|n| home.draw(n))?;
+        Ok(home)
+    }
+
+    fn draw(&self, n: u64) -> Result<()> {
+        Ok(std::fs::write(self.folder.join(format!("pictures/{n}.jpg")), jpeg(&draw(n, 120, 90), 90)?)?)
+    }
+
+    async fn client(&self) -> Result<Omma> {
+        Ok(Omma::connect(&self.endpoint).await?)
+    }
+
+    fn environment(&self) -> [(String, String); 3] {
+        let cache = self.folder.join("cache").display().to_string();
+        // Nothing answers there, so a command that wants to download fails.
+        [("OMMA_ENDPOINT", self.endpoint.as_str()), ("OMMA_CACHE", &cache), ("HF_ENDPOINT", "http://127.0.0.1:1")]
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    }
+
+    /// Whether the command succeeded, its output, and its messages.
+    fn run(&self, words: &str) -> Result<(bool, String, String)> {
+        let mut command = Command::new(binary("omma")?);
+        command.args(words.split(' ')).current_dir(&self.folder).envs(self.environment()).stdin(Stdio::null());
+        let output = tokio::task::block_in_place(|| command.output())?;
+        Ok((output.status.success(), String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?))
+    }
+
+    /// Runs a command that must end as `succeeds` says, and print `part`. Returns all that it printed.
+    fn expect(&self, succeeds: bool, words: &str, part: &str) -> Result<String> {
+        let (succeeded, output, messages) = self.run(words)?;
+        let all = messages + &output;
+        ensure!(succeeded == succeeds && all.contains(part), "omma {words} did not say {part:?}:\n{all}");
+        Ok(all)
+    }
+
+    fn says(&self, words: &str, part: &str) -> Result<String> {
+        self.expect(true, words, part)
+    }
+
+    fn fails(&self, words: &str, part: &str) -> Result<String> {
+        self.expect(false, words, part)
+    }
+
+    fn json(&self, words: &str) -> Result<Value> {
+        let (succeeded, output, messages) = self.run(&format!("{words} --json"))?;
+        ensure!(succeeded, "omma {words}: {messages}");
+        serde_json::from_str(&output).with_context(|| format!("omma {words}: {output}"))
+    }
+
+    /// Starts a command that goes on running.
+    fn spawn(&self, name: &str, arguments: &[&str]) -> Result<Process> {
+        let (arguments, log) = (arguments.iter().map(|word| (*word).to_owned()).collect(), self.folder.join(name));
+        let process = Process::new(name.to_owned(), binary("omma")?, arguments, log, &self.folder);
+        let process = process.environment(&self.environment());
+        process.start()?;
+        Ok(process)
+    }
+
+    /// The names of the cluster's models.
+    async fn models(&self) -> Result<Vec<String>> {
+        Ok(self.client().await?.list_models().await?.models.into_iter().map(|model| model.name).collect())
+    }
+}
+
+async fn said(process: &Process, what: &str) -> Result<()> {
+    let begun = Instant::now();
+    loop {
+        let has_ended = process.ended().is_some();
+        if process.log()?.contains(what) {
+            return Ok(());
+        }
+        ensure!(!has_ended && begun.elapsed() < PATIENCE, "it never said {what:?}: {}", process.log_tail(2_000));
+        sleep(Duration::from_millis(20)).await;
+    }
+}
