@@ -12,6 +12,18 @@ pub const MAX_DIMENSION: u32 = 8192;
 pub const MAX_VECTORS: usize = 8;
 /// Most models of a cluster.
 pub const MAX_MODELS: usize = 32;
+/// Most jobs of a cluster that have not ended.
+pub const MAX_JOBS: usize = 256;
+/// Most of them that delete by filter. Each keeps its filter in the metadata.
+pub const MAX_DELETION_JOBS: usize = 64;
+/// Most files of a model.
+pub const MAX_MODEL_FILES: usize = 64;
+/// Longest path of a file within a model's folder, in bytes.
+pub const MAX_MODEL_PATH_BYTES: usize = 256;
+/// Largest file of a model, in bytes.
+pub const MAX_MODEL_FILE_BYTES: u64 = 16 << 30;
+/// Most bytes of a model's file in one message.
+pub const MAX_MODEL_PART_BYTES: usize = 4 << 20;
 /// Most attributes of one image.
 pub const MAX_ATTRIBUTES: usize = 64;
 /// Longest name of an attribute, in bytes.

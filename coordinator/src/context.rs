@@ -106,20 +106,24 @@ impl Context {
         Ok(collection)
     }
 
-    /// Decides whether to repeat a call about `old` that failed with `error`. If `old` was deleted, and this
-    /// coordinator did not know that, returns the collection that has the name now. Otherwise returns the error.
-    pub(crate) async fn recreated_collection(
+    /// Decides whether to repeat a call about `old` that failed with `error`. If `old` was deleted or has other vectors, and
+    /// this coordinator did not know that, returns the collection as it is now. Otherwise returns the error.
+    pub(crate) async fn changed_collection(
         &self,
         scope: Scope<'_>,
         old: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
-        if error.reason != Reason::CollectionNotFound {
-            return Err(error);
-        }
+        let scope = match error.reason {
+            Reason::CollectionNotFound => scope,
+            Reason::VectorNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => {
+                Scope::Pinned(scope.collection(), old.entry.uid)
+            }
+            _ => return Err(error),
+        };
         self.cluster().fresh_map(self.deadline).await?;
         let new = self.collection(scope).await?;
-        if new.entry.uid == old.entry.uid { Err(error) } else { Ok(new) }
+        if (new.entry.uid, &new.entry.vectors) == (old.entry.uid, &old.entry.vectors) { Err(error) } else { Ok(new) }
     }
 
     /// How long to delay a refusal with this cost.
@@ -148,7 +152,7 @@ impl Context {
 
 fn find<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
     match scope {
-        Scope::Pinned(name, uid) => map.pinned_collection(name, uid),
+        Scope::Pinned(_, uid) => map.pinned_collection(uid),
         _ => map.collection(scope.collection()),
     }
 }

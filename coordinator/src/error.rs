@@ -49,6 +49,8 @@ impl From<ApiError> for CallError {
             | Reason::GroupUnavailable
             | Reason::NodeUnreachable
             | Reason::ClusterForming
+            | Reason::VectorsChanged
+            | Reason::ModelNotReady
             | Reason::ShuttingDown => RetryAction::OtherReplica,
             Reason::OutcomeUnknown => RetryAction::Unknown,
             Reason::SlotsMoved => RetryAction::Moved,

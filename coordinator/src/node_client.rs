@@ -133,7 +133,6 @@ requests! {
     ShardServiceClient {
         Write put_images(PutImagesRequest.header) -> PutImagesResponse;
         Write delete_images(DeleteImagesRequest.header) -> DeleteImagesResponse;
-        Write delete_matching(DeleteMatchingRequest.header) -> DeleteMatchingResponse;
         Write import_records(ImportRecordsRequest.header) -> ImportRecordsResponse;
         Write drop_collection(DropCollectionRequest.header) -> DropCollectionResponse;
         Lookup get_images(GetImagesRequest.header) -> GetImagesResponse;
@@ -144,6 +143,8 @@ requests! {
         Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;
         Read encode_picture(EncodePictureRequest) -> EncodePictureResponse;
         Read encode_text(EncodeTextRequest) -> EncodeTextResponse;
+        Write store_model_file(StoreModelFileRequest) -> StoreModelFileResponse;
+        Write prepare_model(PrepareModelRequest) -> PrepareModelResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;
     }
     MetadataServiceClient {

@@ -1,5 +1,7 @@
 //! A client for tests of the public API. It only uses the generated code.
 
+mod jobs;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
 use omma_proto::v1::image_service_client::ImageServiceClient;
+use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::search_service_client::SearchServiceClient;
@@ -94,6 +97,11 @@ impl Client {
     /// Generated client.
     pub fn collections(&self) -> CollectionServiceClient<Link> {
         CollectionServiceClient::new(self.link())
+    }
+
+    /// Generated client.
+    pub fn models(&self) -> ModelServiceClient<Link> {
+        ModelServiceClient::new(self.link())
     }
 
     /// Generated client.

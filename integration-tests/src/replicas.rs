@@ -86,12 +86,10 @@ fn header(metadata: &Metadata, collection: &str, group_id: u32) -> Result<GroupR
     let entries = metadata.collections.iter().filter_map(|e| e.collection.as_ref());
     let by_name: HashMap<_, _> = entries.map(|c| (c.name.as_str(), c)).collect();
     let collection = by_name.get(collection).with_context(|| format!("no collection {collection} in the metadata"))?;
-    let space = collection.vector_space.clone().unwrap_or_default();
     Ok(GroupRequestHeader {
         group_id,
         collection_uid: collection.uid,
-        dimension: space.dimension,
-        vector_space_id: space.id,
+        vectors: collection.vectors.clone(),
         epoch: metadata.epoch,
         slots_index: 0,
         quantization: collection.quantization,
@@ -119,8 +117,12 @@ async fn held_by(
         };
         let answer = client.get_images(request).await.with_context(|| format!("asking shard node {node}"))?;
         for image in answer.into_inner().images {
-            let numbers = image.embedding.map_or(0, |e| e.values.len());
-            ensure!(numbers == header.dimension as usize, "{} has an embedding of {numbers} numbers", image.id);
+            for vector in &header.vectors {
+                let embedding = image.embeddings.get(&vector.name).or(image.embedding.as_ref());
+                let numbers = embedding.map(|e| e.values.len() as u32);
+                let fits = numbers == vector.vector_space.as_ref().map(|space| space.dimension);
+                ensure!(fits, "{} has an embedding of {numbers:?} numbers for {}", image.id, vector.name);
+            }
             has.insert(image.id);
         }
     }

@@ -11,6 +11,8 @@ use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, 
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{PutRecord, PutRecords};
 use omma_shard::group::state_machine::{CommittedEntry, StateMachine};
+use omma_shard::images::VectorTerm;
+use omma_shard::images::command::one_vector;
 use omma_shard::images::{ImageQuery, ImageState, ImagesConfig, command};
 use omma_shard::store::Store;
 
@@ -31,11 +33,11 @@ fn open(folder: &std::path::Path) -> ImageState {
 fn put(first: u64, vectors: &[Vec<f32>]) -> Bytes {
     let record = |(i, v): (usize, &Vec<f32>)| PutRecord {
         id: format!("i{}", first + i as u64),
-        embedding: omma_common::vector::to_bytes(v),
+        embeddings: [(1, omma_common::vector::to_bytes(v))].into(),
         ..PutRecord::default()
     };
     let records = vectors.iter().enumerate().map(record).collect();
-    let put = PutRecords { dimension: DIMENSION as u32, records, ..PutRecords::default() };
+    let put = PutRecords { vectors: one_vector(DIMENSION as u32), records, ..PutRecords::default() };
     command::encode(&format!("request-{first}"), UID, Command::Put(put))
 }
 
@@ -75,7 +77,9 @@ fn search(c: &mut Criterion) {
         b.iter(|| {
             at = (at + 1) % 200;
             let embedding = &vectors[IMAGES + at];
-            let query = ImageQuery { embedding, k: 10, accuracy: 1.0, filter: None, slots: None, attributes: false };
+            let vectors = VectorTerm::alone(1, embedding);
+            let query =
+                ImageQuery { vectors: &vectors, k: 10, accuracy: 1.0, filter: None, slots: None, attributes: false };
             black_box(state.search_in(UID, &query).expect("hits"))
         });
     });

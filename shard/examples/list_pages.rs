@@ -12,6 +12,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter, ImageOrder};
 use omma_shard::group::state_machine::{CommittedEntry, StateError, StateMachine};
+use omma_shard::images::command::one_vector;
 use omma_shard::images::{ImageState, ImagesConfig, ListOptions, command};
 use omma_shard::store::Store;
 
@@ -53,14 +54,19 @@ fn record(n: u64, images: u64) -> PutRecord {
     // Few different embeddings: the graph is not what is measured.
     let angle = (random % 50) as f32;
     let embedding = omma_common::vector::to_bytes(&[angle.cos(), angle.sin(), 0.0, 0.0]);
-    PutRecord { id: format!("photos/{number:08}/{n}.jpg"), embedding, attributes, ..PutRecord::default() }
+    PutRecord {
+        id: format!("photos/{number:08}/{n}.jpg"),
+        embeddings: [(1, embedding)].into(),
+        attributes,
+        ..PutRecord::default()
+    }
 }
 
 fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
     for index in state.stats().applied + 1..=images / PER_COMMAND {
         let records = ((index - 1) * PER_COMMAND..index * PER_COMMAND).map(|n| record(n, images)).collect();
         let put_micros = 1_700_000_000_000_000 + index as i64 * 10_000;
-        let put = PutRecords { dimension: DIMENSION, records, put_micros, ..PutRecords::default() };
+        let put = PutRecords { vectors: one_vector(DIMENSION), records, put_micros, ..PutRecords::default() };
         let command = Some(command::encode("", UID, Command::Put(put)));
         state.apply(vec![CommittedEntry { index, command }], Bytes::new())?;
     }

@@ -21,10 +21,16 @@ pub(crate) fn forgets_answer(request_id: &str) -> bool {
     is_on("forgotten-answers") && request_id.bytes().fold(0u8, u8::wrapping_add).is_multiple_of(4)
 }
 
+/// `stale-vectors`: a job's embedding is stored although the image has got another picture since it was computed.
+pub(crate) fn stores_stale_vectors() -> bool {
+    is_on("stale-vectors")
+}
+
 #[cfg(all(test, not(feature = "broken")))]
 mod tests {
     #[test]
     fn nothing_is_broken_without_the_feature() {
         assert!(!super::serves_stale_reads() && !super::skips_fsync() && !super::forgets_answer(""));
+        assert!(!super::stores_stale_vectors());
     }
 }

@@ -1,11 +1,13 @@
 //! Backups: reads snapshots of collections from the shard groups, and writes stored images back.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::{GroupId, NodeId};
-use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES};
+use omma_common::ids::{FIRST_VECTOR, GroupId, NodeId};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_VECTORS};
 use omma_common::slot::SLOTS;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
@@ -14,6 +16,7 @@ use prost_types::Timestamp;
 
 use super::request_id::WriteId;
 use super::validate;
+use crate::cluster_map::map::dimension;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::config::Limits;
 use crate::context::Context;
@@ -63,19 +66,20 @@ pub(super) async fn begin(
 ) -> Result<pb::BeginBackupResponse, ApiError> {
     let wanted = &request.group_ids;
     validate::at_most("group_ids", ["has", "entries"], wanted.len(), "slots", SLOTS.into())?;
-    let map = map_without_moves(&context).await?;
+    let mut map = map_without_moves(&context).await?;
     if let Some(unknown) = wanted.iter().find(|id| !map.groups.contains_key(id)) {
         return Err(ApiError::field("group_ids", format!("names group {unknown}, which does not exist")));
     }
     let groups = map.groups.keys().copied().filter(|id| wanted.is_empty() || wanted.contains(id));
     let group_backups = try_join_all(groups.map(|group| begin_group_backup(&context, &collection, group))).await?;
-    if map_without_moves(&context).await?.last_move_id != map.last_move_id {
+    let before = std::mem::replace(&mut map, map_without_moves(&context).await?);
+    if before.last_move_id != map.last_move_id {
         return Err(moving());
     }
-    // `collection` is from a cached map, which may lack the latest change of its settings.
+    // `collection` is from a cached map, which may lack the latest change of its settings, or a vector of the snapshots.
     let latest = map.collections.get(&collection.entry.name).filter(|c| c.entry.uid == collection.entry.uid);
     let Collection { entry, cluster_id, .. } = Collection::clone(latest.unwrap_or(&collection));
-    Ok(pb::BeginBackupResponse { collection: Some(entry), map_epoch: map.epoch, group_backups, cluster_id })
+    Ok(pb::BeginBackupResponse { collection: Some(entry), map_epoch: before.epoch, group_backups, cluster_id })
 }
 
 /// The map, if no slots are moving. Images in moving slots could be in the snapshots of both groups, or of neither.
@@ -125,17 +129,41 @@ pub(super) async fn read(
     let page = client.call(context.deadline, map.for_attempt(&request)).await.map_err(|failed| failed.error)?;
     let last = page.records.last().map(|r| r.key.to_string());
     let next_page_token = if page.done { String::new() } else { last.unwrap_or_default() };
-    let images = page.records.into_iter().filter_map(|r| r.record).map(image).collect();
+    if page
+        .records
+        .iter()
+        .flat_map(|r| &r.record)
+        .flat_map(|r| r.embeddings.keys())
+        .any(|id| *id > collection.last_vector_id)
+    {
+        return Err(ApiError::new(
+            Reason::VectorNotFound,
+            "the snapshot has a vector that this coordinator does not know yet",
+        ));
+    }
+    let images = page
+        .records
+        .into_iter()
+        .filter_map(|r| r.record)
+        .map(|record| image(record, &collection.entry.vectors))
+        .collect();
     Ok(pb::ReadBackupResponse { images, next_page_token })
 }
 
-fn image(record: node::PutRecord) -> pb::BackupImage {
-    let node::PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros, .. } = record;
-    let [embedding, content_digest, thumbnail] = [embedding, content_digest, thumbnail].map(|bytes| bytes.to_vec());
+/// Leaves out the embeddings of vectors that were dropped since the snapshot.
+fn image(record: node::PutRecord, vectors: &[pb::NamedVector]) -> pb::BackupImage {
+    let node::PutRecord { id, mut embeddings, attributes, content_digest, thumbnail, create_micros, .. } = record;
+    let embedding = embeddings.remove(&FIRST_VECTOR).filter(|_| vectors.first().is_some_and(|v| v.id == FIRST_VECTOR));
+    let named = |v: &pb::NamedVector| {
+        Some(pb::BackupEmbedding { vector: v.name.clone(), values: embeddings.get(&v.id)?.to_vec() })
+    };
+    let embeddings = vectors.iter().filter_map(named).collect();
+    let [embedding, content_digest, thumbnail] =
+        [embedding.unwrap_or_default(), content_digest, thumbnail].map(|bytes| bytes.to_vec());
     // Kept as it is, even if it is no real time.
     let (seconds, nanos) = (create_micros.div_euclid(MICROS), (create_micros.rem_euclid(MICROS) * 1000) as i32);
     let create_time = (create_micros != 0).then_some(Timestamp { seconds, nanos });
-    pb::BackupImage { id, embedding, attributes, content_digest, thumbnail, create_time }
+    pb::BackupImage { id, embedding, embeddings, attributes, content_digest, thumbnail, create_time }
 }
 
 pub(super) async fn restore(
@@ -146,7 +174,7 @@ pub(super) async fn restore(
     let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
     let (cluster, deadline, limits) = (context.cluster(), context.deadline, &stored(context.coordinator.limits));
-    let checked = |(i, image)| record(&format!("images[{i}]"), image, collection.dimension(), limits);
+    let checked = |(i, image)| record(&format!("images[{i}]"), image, &collection, limits);
     let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
     let (collection, records) = (&collection, &records);
     let send = |map: Arc<ClusterMap>| async move {
@@ -170,8 +198,47 @@ fn stored(limits: Limits) -> Limits {
     Limits { max_id_bytes: MAX_ID_BYTES, max_attributes: MAX_ATTRIBUTES, max_attribute_bytes, ..limits }
 }
 
-/// Keeps the embedding unchanged: normalising it again would change its last bits.
-fn record(path: &str, image: &pb::BackupImage, dimension: usize, limits: &Limits) -> Result<node::PutRecord, ApiError> {
+/// The embeddings of an image by the ids of their vectors. They stay unchanged: normalising them again would change their last
+/// bits.
+fn embeddings(path: &str, image: &pb::BackupImage, collection: &Collection) -> Result<BTreeMap<u32, Bytes>, ApiError> {
+    validate::at_most(
+        &format!("{path}.embeddings"),
+        ["has", "entries"],
+        image.embeddings.len(),
+        "vectors",
+        MAX_VECTORS,
+    )?;
+    let mut checked = BTreeMap::new();
+    let mut check = |field: String, vector: &pb::NamedVector, bytes: &[u8]| {
+        let (values, dimension) =
+            (vector::from_bytes(bytes).map_err(|e| ApiError::field(&field, e))?, dimension(vector));
+        let length = values.iter().map(|v| v * v).sum::<f32>().sqrt();
+        if values.len() != dimension || !((1.0 - LENGTH_TOLERANCE)..=(1.0 + LENGTH_TOLERANCE)).contains(&length) {
+            let problem =
+                format!("has {} numbers and length {length}; {dimension} of length 1 are needed", values.len());
+            return Err(ApiError::bad_field(Reason::InvalidEmbedding, field, problem));
+        }
+        let earlier = checked.insert(vector.id, Bytes::copy_from_slice(bytes));
+        earlier.map_or(Ok(()), |_| Err(ApiError::field(field, "is the second one of its vector")))
+    };
+    if !image.embedding.is_empty() {
+        let field = format!("{path}.embedding");
+        check(field.clone(), collection.first_vector(&field)?, &image.embedding)?;
+    }
+    for (i, named) in image.embeddings.iter().enumerate() {
+        let field = format!("{path}.embeddings[{i}].vector");
+        validate::collection_name(&field, &named.vector)?;
+        check(format!("{path}.embeddings[{i}].values"), collection.vector(&field, &named.vector)?, &named.values)?;
+    }
+    Ok(checked)
+}
+
+fn record(
+    path: &str,
+    image: &pb::BackupImage,
+    collection: &Collection,
+    limits: &Limits,
+) -> Result<node::PutRecord, ApiError> {
     validate::new_id(&format!("{path}.id"), &image.id, limits)?;
     let (digest, thumbnail) = (image.content_digest.len(), image.thumbnail.len());
     validate::bytes_at_most(&format!("{path}.content_digest"), digest, "digest bytes", blake3::OUT_LEN)?;
@@ -183,17 +250,10 @@ fn record(path: &str, image: &pb::BackupImage, dimension: usize, limits: &Limits
     if image.create_time.is_some_and(|time| time.seconds > LAST_SECOND) {
         return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
     }
-    let field = format!("{path}.embedding");
-    let values = vector::from_bytes(&image.embedding).map_err(|e| ApiError::field(&field, e))?;
-    let length = values.iter().map(|v| v * v).sum::<f32>().sqrt();
-    if values.len() != dimension || !((1.0 - LENGTH_TOLERANCE)..=(1.0 + LENGTH_TOLERANCE)).contains(&length) {
-        let problem = format!("has {} numbers and length {length}; {dimension} of length 1 are needed", values.len());
-        return Err(ApiError::bad_field(Reason::InvalidEmbedding, field, problem));
-    }
     validate::attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
     Ok(node::PutRecord {
         id: image.id.clone(),
-        embedding: image.embedding.clone().into(),
+        embeddings: embeddings(path, image, collection)?,
         attributes: image.attributes.clone(),
         content_digest: image.content_digest.clone().into(),
         thumbnail: image.thumbnail.clone().into(),
@@ -219,14 +279,16 @@ mod tests {
 
     #[test]
     fn invalid_images_are_not_restored() {
-        let read = |image: &pb::BackupImage| record("images[0]", image, 2, &stored(Limits::default()));
+        let read = |image: &pb::BackupImage| {
+            record("images[0]", image, &validate::tests::collection(2), &stored(Limits::default()))
+        };
         let image = |values: &[f32]| pb::BackupImage {
             id: "a".into(),
             embedding: vector::to_bytes(values).to_vec(),
             ..Default::default()
         };
         let kept = read(&image(&[0.6, 0.800_01])).unwrap();
-        assert_eq!(kept.embedding, vector::to_bytes(&[0.6, 0.800_01]));
+        assert_eq!(kept.embeddings[&1], vector::to_bytes(&[0.6, 0.800_01]));
         for bad in [&[0.6, 0.9][..], &[1.0], &[f32::NAN, 1.0], &[0.0, 0.0]] {
             assert_eq!(read(&image(bad)).unwrap_err().reason, Reason::InvalidEmbedding, "{bad:?}");
         }

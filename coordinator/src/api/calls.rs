@@ -7,7 +7,10 @@ use std::sync::LazyLock;
 use axum::http::Method;
 
 use super::table::Table;
-use super::{aliases, backup, cluster, collections, delete, delete_matching, get, list, nodes, put, search};
+use super::{
+    aliases, backup, cluster, collections, delete, delete_matching, get, jobs, list, models, nodes, put, search,
+    vectors,
+};
 use crate::access::Role::{Admin, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
 use crate::http;
@@ -25,6 +28,8 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
     of_backups(&mut table);
     of_the_cluster(&mut table);
     of_collections(&mut table);
+    of_models(&mut table);
+    of_vectors_and_jobs(&mut table);
     table
 });
 
@@ -93,6 +98,25 @@ fn of_collections(t: &mut Table) {
     t.call(Read, aliases::get, |m| CollectionOrAlias(&m.name)).plain(GET, "/v1/aliases/{alias}");
 }
 
+fn of_models(t: &mut Table) {
+    t.call(Read, models::list, |_| Deferred).plain(GET, "/v1/models");
+    t.call(Admin, models::upload, |_| Cluster).polled().plain(POST, "/v1/model-files");
+    t.call(Admin, models::load, |_| Cluster).plain(PUT, "/v1/models/{model}");
+    t.call(Admin, models::delete, |_| Cluster).plain(DELETE, "/v1/models/{model}");
+}
+
+/// A job's collection is only known from the metadata, so the handlers check the right to it.
+fn of_vectors_and_jobs(t: &mut Table) {
+    t.call(Admin, vectors::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/vectors");
+    t.call(Admin, vectors::drop, |m| Collection(&m.collection))
+        .plain(DELETE, "/v1/collections/{collection}/vectors/{vector}");
+    t.call(Read, jobs::list, |_| Deferred).plain(GET, "/v1/jobs");
+    t.call(Read, jobs::get, |_| Deferred).plain(GET, "/v1/jobs/{job_id}");
+    t.call(Write, jobs::pause, |_| Deferred).plain(POST, "/v1/jobs/{job_id}/pause");
+    t.call(Write, jobs::resume, |_| Deferred).plain(POST, "/v1/jobs/{job_id}/resume");
+    t.call(Write, jobs::cancel, |_| Deferred).plain(POST, "/v1/jobs/{job_id}/cancel");
+}
+
 #[cfg(test)]
 mod tests {
     use prost::Message;
@@ -120,7 +144,8 @@ mod tests {
             let reads = ["Get", "List", "Count", "Search"]
                 .iter()
                 .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
-            assert!(reads == row.rpc.is_read && (reads || row.role != Read), "{}", row.path);
+            let is_part = row.rpc.name == "UploadModelFile";
+            assert!((reads || is_part) == row.rpc.is_read && (reads || row.role != Read), "{}", row.path);
         }
         for path in
             ["", "/omma.v1.SearchService/", "/omma.internal.v1.RaftService/Vote", "/omma.v1.SearchService/search"]

@@ -14,9 +14,9 @@ use omma_proto::internal::v1::MetadataRefusal;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
 
-use super::propose::{Done, other_refusal, propose, refresh_map};
+use super::propose::{Done, propose, refresh_map};
 use super::request_id::identity;
-use super::{pages, status, validate};
+use super::{pages, status, validate, vectors};
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -38,7 +38,7 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
         MetadataRefusal::Invalid => {
             (Reason::InvalidArgument, format!("the metadata leader refused collection {collection:?} as invalid"))
         }
-        other => return other_refusal(other),
+        other => return vectors::refused(other, collection),
     };
     ApiError::new(reason, text).with("collection", collection)
 }
@@ -64,20 +64,12 @@ pub(super) async fn create(
     if most < MAX_COLLECTIONS && map.collections.len() >= most && !map.collections.contains_key(&name) {
         return Err(too_many(most));
     }
-    let encoder_space = map.encoder_space.clone();
-    let vector_space = match request.vector_space {
-        Some(space) => {
-            validate::vector_space(&space, encoder_space.as_ref())?;
-            space
-        }
-        None => encoder_space.ok_or_else(|| {
-            ApiError::new(Reason::NoEncoder, "the cluster has no encoder: give the collection a vector_space")
-        })?,
-    };
+    let vectors =
+        vectors::of_new_collection(&context, request.vectors, request.vector_space, request.without_thumbnails).await?;
     let create_time = prost_types::Timestamp::from(SystemTime::now());
     let command = Command::CreateCollection(node::CreateCollection {
         name: name.clone(),
-        vector_space: Some(vector_space),
+        vectors,
         create_time: Some(create_time),
         request_id: identity.request_id.clone(),
         quantization: request.quantization,
@@ -139,19 +131,25 @@ pub(super) async fn update(
     validate::collection_name("name", &request.name)?;
     validate::picture_url(request.picture_url.as_deref().unwrap_or_default())?;
     validate::expiry_attribute(request.expiry_attribute.as_deref().unwrap_or_default())?;
+    request.default_vector.iter().try_for_each(|name| validate::collection_name("default_vector", name))?;
     let identity = identity(&context, &request, &request.request_id)?;
-    let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url, request_id: _ } = request;
-    let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url };
-    match propose(&context, Some(&identity), Command::UpdateCollection(update)).await? {
-        Ok(Done { collection, .. }) => {
-            refresh_map(&context).await;
-            Ok(pb::UpdateCollectionResponse { collection: Some(collection) })
-        }
-        Err(refusal) => {
-            let is_alias = context.cluster().map().await?.aliases.contains_key(&name);
-            Err(refused(if is_alias { MetadataRefusal::IsAlias } else { refusal }, &name))
-        }
-    }
+    let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url, default_vector, request_id: _ } = request;
+    let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_vector };
+    let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
+    Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })
+}
+
+/// Proposes a change of the collection `name`.
+pub(super) async fn change(
+    context: &Context,
+    identity: &node::RequestIdentity,
+    name: &str,
+    command: Command,
+) -> Result<Done, ApiError> {
+    let answer = propose(context, Some(identity), command).await?;
+    refresh_map(context).await;
+    let is_alias = context.cluster().map().await?.aliases.contains_key(name);
+    answer.map_err(|refusal| refused(if is_alias { MetadataRefusal::IsAlias } else { refusal }, name))
 }
 
 pub(super) async fn delete(
@@ -162,10 +160,13 @@ pub(super) async fn delete(
     let name = request.name;
     validate::collection_name("name", &name)?;
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
-    let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting { name: name.clone() });
+    let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
+        name: name.clone(),
+        time: Some(SystemTime::now().into()),
+    });
     let collection = match propose(&context, Some(&identity), mark).await? {
         // For a retry, this is the collection of the first call.
-        Ok(Done { collection: entry, .. }) => Collection { entry, deleting: true, cluster_id },
+        Ok(Done { collection: entry, .. }) => Collection { entry, deleting: true, cluster_id, ..Collection::default() },
         // An earlier call started the deletion and did not finish it.
         Err(MetadataRefusal::CollectionDeleting) => {
             let map = context.cluster().fresh_map(context.deadline).await?;

@@ -90,8 +90,16 @@ fn context() -> Result<Context, ApiError> {
 
 fn collection() -> Arc<Collection> {
     let space = pb::VectorSpace { id: "s".into(), dimension: 2 };
-    let entry = pb::Collection { name: "c".into(), vector_space: Some(space), ..Default::default() };
-    Arc::new(Collection { entry, deleting: false, cluster_id: "x".into() })
+    let vector = |id, name: &str, model: &str| pb::NamedVector {
+        id,
+        name: name.into(),
+        model: model.into(),
+        vector_space: Some(space.clone()),
+        ..Default::default()
+    };
+    let (vectors, default_vector) = (vec![vector(1, "m", "m"), vector(2, "own", "")], "m".into());
+    let entry = pb::Collection { name: "c".into(), vectors, default_vector, ..Default::default() };
+    Arc::new(Collection { entry, deleting: false, last_vector_id: 2, cluster_id: "x".into() })
 }
 
 #[cfg(test)]
@@ -149,6 +157,7 @@ mod tests {
         let embedding = omma_common::vector::to_bytes(&[0.6, 0.8]).to_vec();
         let stored = pb::BackupImage {
             id: "a".into(),
+            embeddings: vec![pb::BackupEmbedding { vector: "own".into(), values: embedding.clone() }],
             embedding,
             attributes,
             content_digest: vec![7; 32],
@@ -225,7 +234,17 @@ mod tests {
         let filter = Some(of(Condition::Negation(Box::new(of(Condition::AllOf(both))))));
         let target = Some(Target::Embedding(pb::Embedding { values: vec![0.6, 0.8] }));
         let group_by = Some(pb::GroupBy { attribute: "size".into(), max_hits: 2 });
-        pb::Query { target, filter, k: 10, min_score: Some(0.5), min_relevance: None, group_by, accuracy: Some(2.0) }
+        let vectors = vec![pb::WeightedVector { name: "own".into(), weight: Some(2.0) }];
+        pb::Query {
+            target,
+            filter,
+            vectors,
+            k: 10,
+            min_score: Some(0.5),
+            min_relevance: None,
+            group_by,
+            accuracy: Some(2.0),
+        }
     }
 
     fn image() -> pb::NewImage {

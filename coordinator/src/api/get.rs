@@ -46,17 +46,16 @@ pub(super) async fn batch_get_images(
     Ok(pb::BatchGetImagesResponse { images: images(reader, &request).await? })
 }
 
-/// The embedding of a stored image.
-pub(super) async fn stored_embedding(reader: GroupReader<'_>, id: &str) -> Result<Vec<f32>, ApiError> {
-    let request = pb::BatchGetImagesRequest { ids: vec![id.to_owned()], include_embedding: true, ..Default::default() };
+/// A stored image with its embeddings, or else with its thumbnail.
+pub(super) async fn stored_image(
+    reader: GroupReader<'_>,
+    id: &str,
+    include_thumbnail: bool,
+) -> Result<pb::Image, ApiError> {
+    let (ids, include_embedding) = (vec![id.to_owned()], !include_thumbnail);
+    let request = pb::BatchGetImagesRequest { ids, include_embedding, include_thumbnail, ..Default::default() };
     let image = images(reader, &request).await?.pop();
-    let image = image.ok_or_else(|| ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}")))?;
-    let embedding = image.embedding.map(|e| e.values).unwrap_or_default();
-    if embedding.len() != reader.collection.dimension() {
-        let text = format!("the shard group of image {id:?} answered without its embedding");
-        return Err(ApiError::new(Reason::Internal, text));
-    }
-    Ok(embedding)
+    image.ok_or_else(|| ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}")))
 }
 
 /// Returns the images that exist, in the order of the ids. An id that occurs twice is answered twice.

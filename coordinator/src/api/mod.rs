@@ -8,12 +8,15 @@ mod collections;
 mod delete;
 mod delete_matching;
 mod filter;
+mod fusion;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod get;
 mod ingest;
+mod jobs;
 mod list;
 mod mixture;
+mod models;
 mod moves;
 mod nodes;
 mod pages;
@@ -28,6 +31,7 @@ pub(crate) mod transport_errors;
 mod unary;
 mod unknown_attributes;
 mod validate;
+mod vectors;
 
 use std::sync::Arc;
 

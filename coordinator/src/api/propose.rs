@@ -18,6 +18,8 @@ pub(super) struct Done {
     pub(super) collection: pb::Collection,
     /// The command of the earlier call, if there was one.
     pub(super) first_command: Option<Command>,
+    /// The job that it started or found; 0: none.
+    pub(super) job_id: u64,
 }
 
 /// Replicates a command in the metadata group. Returns what it did, or why it had no effect. With `request`, it takes
@@ -30,10 +32,10 @@ pub(super) async fn propose(
     let command = Some(MetadataCommand { command: Some(command), request: request.cloned() });
     let request = node::ProposeMetadataRequest { command };
     let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
-    let node::MetadataOutcome { outcome, first_command, .. } = answer.outcome.unwrap_or_default();
+    let node::MetadataOutcome { outcome, first_command, job_id, .. } = answer.outcome.unwrap_or_default();
     match outcome {
         Some(Outcome::Done(collection)) => {
-            Ok(Ok(Done { collection, first_command: first_command.and_then(|first| first.command) }))
+            Ok(Ok(Done { collection, job_id, first_command: first_command.and_then(|first| first.command) }))
         }
         Some(Outcome::Refusal(refusal)) => match MetadataRefusal::try_from(refusal).unwrap_or_default() {
             MetadataRefusal::RequestIdReused => {
@@ -68,6 +70,12 @@ pub(super) async fn refresh_map(context: &Context) {
 
 /// The error for a refusal that is not about what the client named.
 pub(super) fn other_refusal(refusal: MetadataRefusal) -> ApiError {
+    if refusal == MetadataRefusal::TooManyJobs {
+        return ApiError::new(
+            Reason::Overloaded,
+            "too many jobs have not ended: wait for some, or cancel them (`omma jobs`)",
+        );
+    }
     if refusal == MetadataRefusal::NoCluster {
         return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");
     }

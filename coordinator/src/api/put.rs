@@ -12,7 +12,6 @@ use omma_common::limits::MAX_REQUEST_ID_BYTES;
 use omma_common::session::Session;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
-use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{NewImage, PutResult};
 use prost::Message;
 
@@ -39,10 +38,6 @@ pub(super) async fn put_images(
     validate::image_count(&request.images, limits)?;
     let mut images = request.images.clone();
     validate::images(&mut images, &collection, limits)?;
-    if let Some(i) = images.iter().position(|image| matches!(image.content, Some(Content::Picture(_)))) {
-        let map = context.cluster().map().await?;
-        validate::encodable(&format!("images[{i}].picture"), &collection, map.encoder_space.as_ref())?;
-    }
     let mut put = put(&context, &collection, &images, &write).await?;
     for (i, result) in put.results.iter_mut().enumerate() {
         result.error = result.error.take().map(|error| with_field_path(error, &format!("images[{i}]")));

@@ -11,7 +11,8 @@ use omma_proto::v1 as pb;
 use prost::Message;
 
 use super::target::TargetResolver;
-use super::{filter, unknown_attributes, validate};
+use super::{filter, fusion, unknown_attributes, validate};
+use crate::access::Scope;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
@@ -80,9 +81,18 @@ async fn search(
     let reader = GroupReader { context, collection, freshness: &options.freshness };
     let jobs: Vec<_> = queries.into_iter().map(|(path, query)| prepare(reader, path, query)).collect();
     let prepared: Vec<_> = futures::stream::iter(jobs).buffered(PREPARED_AT_ONCE).collect().await;
-    let mut errors = prepared.iter().filter_map(|prepared| prepared.as_ref().err());
-    if let Some(error) = errors.find(|error| error.reason == Reason::CollectionNotFound) {
-        return Err(error.clone());
+    let error = |reasons: &[Reason]| {
+        prepared.iter().filter_map(|p| p.as_ref().err()).find(|e| reasons.contains(&e.reason)).cloned()
+    };
+    if let Some(error) = error(&[Reason::CollectionNotFound]) {
+        return Err(error);
+    }
+    // If the collection has other vectors than this coordinator knew, the whole call is repeated.
+    if let Some(error) = error(&[Reason::VectorNotFound, Reason::ModelNotReady]) {
+        let scope = Scope::Pinned(&collection.entry.name, collection.entry.uid);
+        if Box::pin(context.changed_collection(scope, collection, error.clone())).await.is_ok() {
+            return Err(error);
+        }
     }
     let ready: Vec<_> = prepared.iter().flatten().cloned().collect();
     let mut found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
@@ -118,15 +128,39 @@ async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Res
     let accuracy = validate::accuracy(&format!("{path}.accuracy"), query.accuracy)?;
     let by = validate::group_by(&format!("{path}.group_by"), query.group_by, limits)?;
     let parts = validate::target_parts(&path, query.target, limits)?;
-    let encoded = TargetResolver(reader).resolve(&path, parts).await?;
+    let encoded = encode(reader, &path, &query.vectors, parts).await?;
     let relevant = min_relevance
         .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
     let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
     Ok(EncodedQuery { k, min_score, accuracy, by, filter, ..encoded })
 }
 
+/// Finds the query's embedding for each of its vectors.
+async fn encode(
+    reader: GroupReader<'_>,
+    path: &str,
+    named: &[pb::WeightedVector],
+    parts: Vec<validate::QueryTerm>,
+) -> Result<EncodedQuery, ApiError> {
+    let takes_words = |vector: &_| reader.context.cluster().traits(vector).is_none_or(|traits| traits.takes_words);
+    let chosen = fusion::choose(path, reader.collection, named, &parts, takes_words)?;
+    if let [(vector, _)] = chosen[..] {
+        return TargetResolver { reader, vector }.resolve(path, parts).await;
+    }
+    let resolve = |&(vector, weight)| {
+        let parts = parts.clone();
+        async move { Ok::<_, ApiError>((TargetResolver { reader, vector }.resolve(path, parts).await?, weight)) }
+    };
+    let mut encoded = futures::future::join_all(chosen.iter().map(resolve).collect::<Vec<_>>()).await;
+    // A model that knows none of the words is left out, like one that takes no words.
+    if encoded.iter().any(Result::is_ok) {
+        encoded.retain(|query| !query.as_ref().is_err_and(|error| error.reason == Reason::InvalidArgument));
+    }
+    Ok(fusion::join(encoded.into_iter().collect::<Result<_, _>>()?))
+}
+
 fn not_calibrated(path: &str) -> ApiError {
-    let problem = "cannot be used: the model of this collection is not calibrated for such a query";
+    let problem = "cannot be used: the model is not calibrated for such a query";
     ApiError::bad_field(Reason::NotCalibrated, format!("{path}.min_relevance"), problem)
 }
 

@@ -100,6 +100,7 @@ pub(crate) fn with_content(
     leader: impl Fn(GroupId) -> Option<NodeId>,
 ) -> Result<Collection, ApiError> {
     let (mut image_count, mut thumbnail_bytes, mut digest) = (0, 0, Some(0u128));
+    let mut vectors = collection.vectors.clone();
     // A group without slots only has copies, if any images.
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
         // The node that says it leads, then the one in the latest hint, then the most advanced replica.
@@ -117,6 +118,9 @@ pub(crate) fn with_content(
         let count = count.cloned().unwrap_or_default();
         image_count += count.image_count;
         thumbnail_bytes += count.thumbnail_bytes;
+        for vector in &mut vectors {
+            *vector.image_count.get_or_insert(0) += count.vector_counts.get(&vector.id).unwrap_or(&0);
+        }
         let of_group = match count.image_count {
             0 => Some(0),
             _ => <[u8; 16]>::try_from(&count.digest[..]).ok().map(u128::from_le_bytes),
@@ -124,7 +128,13 @@ pub(crate) fn with_content(
         digest = digest.zip(of_group.filter(|_| leads)).map(|(sum, digest)| sum.wrapping_add(digest));
     }
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
-    Ok(Collection { image_count: Some(image_count), thumbnail_bytes: Some(thumbnail_bytes), digest, ..collection })
+    Ok(Collection {
+        image_count: Some(image_count),
+        thumbnail_bytes: Some(thumbnail_bytes),
+        digest,
+        vectors,
+        ..collection
+    })
 }
 
 #[cfg(test)]
@@ -178,6 +188,7 @@ mod tests {
                 group_id: 1,
                 collection_uid: 9,
                 image_count: images,
+                vector_counts: [(1, images)].into(),
                 digest: vec![images as u8; 16].into(),
                 thumbnail_bytes: 100 * images,
             }],

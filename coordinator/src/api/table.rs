@@ -159,7 +159,8 @@ impl Table {
 }
 
 impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
-    /// Marks a call with which admins watch the cluster. The audit log treats it as a read.
+    /// Marks a call that admins make in great numbers, to watch the cluster or to upload a file. The audit log treats it as
+    /// a read.
     pub(super) fn polled(self) -> Self {
         self.table.rows.last_mut().into_iter().for_each(|row| row.rpc.is_read = true);
         self

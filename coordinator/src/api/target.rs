@@ -1,4 +1,4 @@
-//! Turns the target of a query into one embedding. Any node can encode pictures and texts.
+//! Turns the target of a query into one embedding of one named vector. Any node can encode pictures and texts.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryFutureExt};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, not};
-use omma_common::ids::METADATA_GROUP;
+use omma_common::ids::{FIRST_VECTOR, METADATA_GROUP};
 use omma_common::models::SENTENCES_ADVICE;
 use omma_common::retry::Backoff;
 use omma_common::vector;
@@ -16,9 +16,10 @@ use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
-use super::get::stored_embedding;
+use super::get::stored_image;
 use super::mixture::{self, Term};
 use super::validate::{self, QueryTerm};
+use crate::cluster_map::map::{dimension, space_id};
 use crate::error::RetryAction;
 use crate::metrics::ENCODE_SECONDS;
 use crate::node_client::NodeRequest;
@@ -36,13 +37,17 @@ struct Part {
     rest: EncodedQuery,
 }
 
-/// Finds the embeddings of a query's parts.
-pub(super) struct TargetResolver<'a>(pub(super) GroupReader<'a>);
+/// Finds the embeddings of a query's parts for one named vector.
+pub(super) struct TargetResolver<'a> {
+    pub(super) reader: GroupReader<'a>,
+    pub(super) vector: &'a pb::NamedVector,
+}
 
 impl TargetResolver<'_> {
     /// Finds the embedding of each part and adds them up by weight.
     pub(super) async fn resolve(&self, path: &str, mut parts: Vec<QueryTerm>) -> Result<EncodedQuery, ApiError> {
-        let calibration = self.0.context.cluster().calibration(self.0.collection);
+        let calibration =
+            self.reader.context.cluster().traits(self.vector).and_then(|traits| traits.calibration).unwrap_or_default();
         let is_text = |part: &QueryTerm| matches!(part.target, Target::Text(_));
         if let [QueryTerm { weight: 1.0, .. }] = parts[..]
             && let Some(part) = parts.pop()
@@ -50,7 +55,7 @@ impl TargetResolver<'_> {
             let scale = if is_text(&part) { calibration.texts } else { calibration.pictures };
             let Part { subject, rest } = Box::pin(self.part(part)).await?;
             return match subject {
-                Subject::Embedding(embedding) => Ok(EncodedQuery { embedding, scale, ..rest }),
+                Subject::Embedding(embedding) => Ok(self.with_embedding(embedding, EncodedQuery { scale, ..rest })),
                 Subject::OnlyColours(_) => self.resolve_colours_only(EncodedQuery { scale, ..rest }),
             };
         }
@@ -71,8 +76,8 @@ impl TargetResolver<'_> {
             preferred.extend(part.preferred.map(|filter| if weight < 0.0 { not(filter) } else { filter }));
         }
         whole.preferred = (!preferred.is_empty()).then(|| all_of(preferred));
-        match mixture::sum(&terms, calibration, self.0.collection.dimension()) {
-            Some((sum, scale)) => Ok(EncodedQuery { embedding: vector::to_bytes(&sum), scale, ..whole }),
+        match mixture::sum(&terms, calibration, dimension(self.vector)) {
+            Some((sum, scale)) => Ok(self.with_embedding(vector::to_bytes(&sum), EncodedQuery { scale, ..whole })),
             None if whole.preferred.is_some() || !whole.unknown_words.is_empty() => {
                 self.resolve_colours_only(EncodedQuery { scale: calibration.texts, ..whole })
             }
@@ -88,39 +93,64 @@ impl TargetResolver<'_> {
             let text = format!("the model does not know {}. {SENTENCES_ADVICE}", words.join(", "));
             return Err(ApiError::new(Reason::InvalidArgument, text));
         }
-        let dimension = self.0.collection.dimension();
+        let dimension = dimension(self.vector);
         let value = 1.0 / (dimension as f32).sqrt();
-        Ok(EncodedQuery { embedding: vector::to_bytes(&vec![value; dimension]), ..encoded })
+        Ok(self.with_embedding(vector::to_bytes(&vec![value; dimension]), encoded))
+    }
+
+    fn with_embedding(&self, embedding: bytes::Bytes, query: EncodedQuery) -> EncodedQuery {
+        let missing_score = query.scale.map_or(0.0, |scale| scale.unrelated);
+        let vectors = vec![node::VectorQuery { vector_id: self.vector.id, embedding, weight: 1.0, missing_score }];
+        EncodedQuery { vectors, names: vec![self.vector.name.clone()], ..query }
     }
 
     async fn part(&self, QueryTerm { field, target, .. }: QueryTerm) -> Result<Part, ApiError> {
-        let GroupReader { context, collection, .. } = self.0;
-        let vector_space_id = || collection.space_id().to_owned();
         match target {
             Target::Embedding(mut embedding) => {
-                validate::embedding(&field, &mut embedding.values, collection)?;
+                validate::embedding(&field, &mut embedding.values, self.vector)?;
                 Ok(Part { subject: Subject::Embedding(vector::to_bytes(&embedding.values)), rest: Default::default() })
             }
             Target::ImageId(id) => {
-                let values = stored_embedding(self.0, &id).await?;
-                let rest = EncodedQuery { without: vec![id], ..Default::default() };
-                Ok(Part { subject: Subject::Embedding(vector::to_bytes(&values)), rest })
+                let Part { subject, rest } = self.stored(&field, &id).await?;
+                Ok(Part { subject, rest: EncodedQuery { without: vec![id], ..rest } })
             }
             Target::Text(text) => {
-                self.encode(&field, "text", node::EncodeTextRequest { text, vector_space_id: vector_space_id() }).await
+                let vector_space_id = space_id(self.vector).to_owned();
+                self.encode(&field, "text", node::EncodeTextRequest { text, vector_space_id }).await
             }
-            Target::Picture(picture) => {
-                let begun = Instant::now();
-                let request = node::EncodePictureRequest {
-                    picture,
-                    vector_space_id: vector_space_id(),
-                    client: context.client.0,
-                };
-                let encoded = self.encode(&field, "picture", request).await?;
-                ENCODE_SECONDS.observe_duration(begun.elapsed());
-                Ok(encoded)
-            }
+            Target::Picture(picture) => self.picture(&field, picture).await,
         }
+    }
+
+    async fn picture(&self, field: &str, picture: bytes::Bytes) -> Result<Part, ApiError> {
+        let (begun, client, vector_space_id) =
+            (Instant::now(), self.reader.context.client.0, space_id(self.vector).to_owned());
+        let request = node::EncodePictureRequest { picture, vector_space_id, client, background: false };
+        let encoded = self.encode(field, "picture", request).await?;
+        ENCODE_SECONDS.observe_duration(begun.elapsed());
+        Ok(encoded)
+    }
+
+    /// The embedding of a stored image. If the model has not seen the image yet, it gets the thumbnail now.
+    async fn stored(&self, field: &str, id: &str) -> Result<Part, ApiError> {
+        let mut image = stored_image(self.reader, id, false).await?;
+        let stored =
+            if self.vector.id == FIRST_VECTOR { image.embedding } else { image.embeddings.remove(&self.vector.name) };
+        if let Some(stored) = stored {
+            return Ok(Part {
+                subject: Subject::Embedding(vector::to_bytes(&stored.values)),
+                rest: Default::default(),
+            });
+        }
+        let thumbnail = stored_image(self.reader, id, true).await?.thumbnail;
+        if thumbnail.is_empty() || self.vector.model.is_empty() {
+            let problem = format!(
+                "is an image without the vector {:?}: search by another one, or put it again",
+                self.vector.name
+            );
+            return Err(ApiError::bad_field(Reason::VectorSpaceMismatch, field, problem));
+        }
+        Box::pin(self.picture(field, thumbnail.into())).await
     }
 
     /// Sends `request` to the least busy node, and to another one if that fails or is silent.
@@ -128,9 +158,9 @@ impl TargetResolver<'_> {
     where
         R: NodeRequest<Response: Into<Part>>,
     {
-        let (cluster, dimension) = (self.0.context.cluster(), self.0.collection.dimension());
+        let (cluster, dimension) = (self.reader.context.cluster(), dimension(self.vector));
         let map = cluster.map().await?;
-        validate::encodable(field, self.0.collection, map.encoder_space.as_ref())?;
+        validate::encodable(field, std::slice::from_ref(self.vector))?;
         let begun = Instant::now();
         let nodes = cluster.by_preference(&map, METADATA_GROUP);
         let text = format!("no shard node is known that could encode the {what}");
@@ -140,14 +170,14 @@ impl TargetResolver<'_> {
         let encoded = loop {
             // At the end of a connection's lifetime, all calls fail until its client has noticed that.
             if untried.len() == 0 && tries.is_empty() && last.reason == Reason::NodeUnreachable {
-                let until = *until.get_or_insert_with(|| self.0.context.deadline.within(MAX_RETRY_TIME));
+                let until = *until.get_or_insert_with(|| self.reader.context.deadline.within(MAX_RETRY_TIME));
                 if backoff.sleep(until).await {
                     untried = nodes.iter();
                 }
             }
             match untried.next() {
                 Some(node) => {
-                    let call = node.call(self.0.context.deadline, request.clone());
+                    let call = node.call(self.reader.context.deadline, request.clone());
                     tries.push(call.map_ok(move |encoded| -> (_, Part) { (node, encoded.into()) }));
                 }
                 None if tries.is_empty() => break Err(last),
@@ -162,9 +192,8 @@ impl TargetResolver<'_> {
             match answer {
                 Some(Ok((node, Part { subject: Subject::Embedding(bytes), .. }))) if bytes.len() != dimension * 4 => {
                     let (address, numbers) = (&node.address, bytes.len() / 4);
-                    let text = format!(
-                        "node {address} encodes to {numbers} numbers; the collection's dimension is {dimension}"
-                    );
+                    let text =
+                        format!("node {address} encodes to {numbers} numbers; the vector's dimension is {dimension}");
                     last = ApiError::new(Reason::VectorSpaceMismatch, text);
                 }
                 Some(Ok((_, encoded))) => break Ok(encoded),

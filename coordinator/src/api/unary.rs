@@ -60,8 +60,8 @@ where
     Ok(Response::new(answer?))
 }
 
-/// Finds the collection of a message for its handler. That runs again if the collection was deleted and created again, and
-/// this coordinator did not know that.
+/// Finds the collection of a message for its handler. That runs again if the collection was deleted and created again or has
+/// other vectors, and this coordinator did not know that.
 pub(super) async fn in_collection<Req: 'static, Res, Fut>(
     context: Context,
     message: Req,
@@ -78,7 +78,7 @@ where
     let mut collection = context.collection(scope).await?;
     loop {
         match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
-            Err(error) => collection = context.recreated_collection(scope, &collection, error).await?,
+            Err(error) => collection = context.changed_collection(scope, &collection, error).await?,
             answer => return answer,
         }
     }

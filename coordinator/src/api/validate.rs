@@ -14,7 +14,7 @@ use omma_proto::v1 as pb;
 
 pub(crate) use self::images::{attribute, attributes, embedding, etags, image, image_count, images, new_id, picture};
 pub(crate) use self::reads::{accuracy, freshness, group_by, k, min_relevance, min_score, query_count};
-pub(crate) use self::spaces::{encodable, quantization, vector_space};
+pub(crate) use self::spaces::{encodable, new_vector, quantization};
 pub(crate) use self::targets::{QueryTerm, target_parts};
 use crate::config::Limits;
 
@@ -138,7 +138,7 @@ fn all(checks: impl Iterator<Item = Result<(), ApiError>>) -> Result<(), ApiErro
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use omma_proto::v1::attribute_value::Kind;
@@ -148,10 +148,22 @@ mod tests {
     use super::*;
     use crate::cluster_map::Collection;
 
-    pub(super) fn collection(dimension: u32) -> Collection {
+    pub(in crate::api) fn collection(dimension: u32) -> Collection {
         let space = VectorSpace { id: "s".into(), dimension };
-        let entry = omma_proto::v1::Collection { name: "c".into(), vector_space: Some(space), ..Default::default() };
-        Collection { entry, deleting: false, cluster_id: "x".into() }
+        let vector = pb::NamedVector {
+            name: "v".into(),
+            id: 1,
+            vector_space: Some(space),
+            model: "m".into(),
+            ..Default::default()
+        };
+        let entry = pb::Collection {
+            name: "c".into(),
+            vectors: vec![vector],
+            default_vector: "v".into(),
+            ..Default::default()
+        };
+        Collection { entry, deleting: false, last_vector_id: 1, cluster_id: "x".into() }
     }
 
     pub(super) fn limits() -> Limits {

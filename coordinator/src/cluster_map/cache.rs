@@ -1,7 +1,7 @@
 //! Keeps the cluster map and the leaders fresh. It polls about every second, and at once when a request meets something
 //! that the map does not explain.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,14 +12,15 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse};
+use omma_proto::internal::v1::{GetMetadataRequest, GetMetadataResponse, ModelTraits};
+use omma_proto::v1::NamedVector;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 
 use super::leaders::Leaders;
-use super::map::{ClusterMap, Collection};
+use super::map::{ClusterMap, Collection, space_id};
 use crate::node_client::{NodeClient, Nodes};
 use crate::router::call_leader;
 
@@ -40,8 +41,8 @@ pub(crate) struct ClusterCache {
     pub(crate) nodes: Nodes,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) leaders: watch::Sender<Leaders>,
-    /// The calibration of the cluster's model, as a node last reported it.
-    calibration: Mutex<Calibration>,
+    /// The traits of the cluster's models by their vector spaces, as nodes last reported them.
+    traits: Mutex<BTreeMap<String, ModelTraits>>,
     /// When a node last answered a poll.
     last_contact: Mutex<Option<Instant>>,
     refreshes: SingleFlight,
@@ -55,7 +56,7 @@ impl ClusterCache {
             nodes,
             map: watch::Sender::default(),
             leaders: watch::Sender::default(),
-            calibration: Mutex::default(),
+            traits: Mutex::default(),
             last_contact: Mutex::default(),
             refreshes: SingleFlight::default(),
             linearizable_refreshes: SingleFlight::default(),
@@ -92,10 +93,9 @@ impl ClusterCache {
         self.map.borrow().clone()
     }
 
-    /// What scores in `collection` mean. Nothing is known of vector spaces other than the model's.
-    pub(crate) fn calibration(&self, collection: &Collection) -> Calibration {
-        let is_models = self.map.borrow().as_ref().is_some_and(|m| m.encoder_space == collection.entry.vector_space);
-        if is_models { *self.calibration.lock() } else { Calibration::default() }
+    /// The traits of a vector's model; `None` if it has no model, or no node has loaded that yet.
+    pub(crate) fn traits(&self, vector: &NamedVector) -> Option<ModelTraits> {
+        self.traits.lock().get(space_id(vector)).copied().filter(|_| !vector.model.is_empty())
     }
 
     /// The map. Polls for it if there is none yet.
@@ -214,9 +214,7 @@ impl ClusterCache {
             return false;
         }
         *self.last_contact.lock() = Some(Instant::now());
-        if let Some(calibration) = answer.calibration {
-            *self.calibration.lock() = calibration;
-        }
+        self.traits.lock().extend(answer.traits);
         self.leaders.send_if_modified(|leaders| {
             // `count()` and not `any()`, because every hint must be processed.
             answer.leaders.iter().filter(|h| leaders.observe_term(h.group_id, h.leader_node_id, h.term)).count() > 0
@@ -244,6 +242,9 @@ impl ClusterCache {
             true
         });
         if is_newer {
+            let is_used =
+                |id: &String| map.models.iter().flat_map(|model| &model.vector_space).any(|space| space.id == *id);
+            self.traits.lock().retain(|id, _| is_used(id));
             let seeds = self.seeds.iter().map(String::as_str);
             self.nodes.retain(&map.nodes.values().map(|n| n.address.as_str()).chain(seeds).collect());
         }
@@ -262,7 +263,7 @@ impl ClusterCache {
         tracing::warn!(before = known.cluster_id, now = metadata.cluster_id, "the shard nodes form another cluster");
         self.leaders.send_replace(Leaders::default());
         self.map.send_replace(None);
-        *self.calibration.lock() = Calibration::default();
+        self.traits.lock().clear();
         true
     }
 }

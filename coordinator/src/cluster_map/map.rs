@@ -4,31 +4,47 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::{FIRST_VECTOR, GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOTS, slot_of};
-use omma_proto::internal::v1::{Group, GroupRequestHeader, Metadata, Node, SlotMove, SlotRange};
-use omma_proto::v1::{NodeState, VectorSpace};
+use omma_proto::internal::v1::{Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange};
+use omma_proto::v1::{Model, NamedVector, NodeState, VectorSpace};
 
 use crate::node_client::NodeRequest;
 
 /// What requests need to know of a collection.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Collection {
     pub(crate) entry: omma_proto::v1::Collection,
     pub(crate) deleting: bool,
+    /// Highest id that one of its named vectors has had.
+    pub(crate) last_vector_id: u32,
     /// Its cluster: in another one, the same uid means another collection.
     pub(crate) cluster_id: String,
 }
 
 impl Collection {
-    /// The dimension of its vector space.
-    pub(crate) fn dimension(&self) -> usize {
-        self.entry.vector_space.as_ref().map_or(0, |s| s.dimension as usize)
+    /// The named vector that the request's `field` names.
+    pub(crate) fn vector(&self, field: &str, name: &str) -> Result<&NamedVector, ApiError> {
+        self.entry.vectors.iter().find(|vector| vector.name == name).ok_or_else(|| {
+            let problem = format!("names the vector {name:.64?}; the collection has {}", self.vector_names());
+            ApiError::bad_field(Reason::VectorNotFound, field, problem)
+        })
     }
 
-    /// The id of its vector space.
-    pub(crate) fn space_id(&self) -> &str {
-        self.entry.vector_space.as_ref().map_or("", |s| s.id.as_str())
+    /// The vector of the embedding in `field`, which names none.
+    pub(crate) fn first_vector(&self, field: &str) -> Result<&NamedVector, ApiError> {
+        self.entry.vectors.first().filter(|vector| vector.id == FIRST_VECTOR).ok_or_else(|| {
+            let problem = format!(
+                "must name its vector, since the collection's first one was dropped: it has {}",
+                self.vector_names()
+            );
+            ApiError::bad_field(Reason::InvalidEmbedding, field, problem)
+        })
+    }
+
+    fn vector_names(&self) -> String {
+        self.entry.vectors.iter().map(|vector| vector.name.as_str()).collect::<Vec<_>>().join(", ")
     }
 
     /// The header of a request to `group`. Each attempt completes it: [`ClusterMap::for_attempt`].
@@ -36,8 +52,8 @@ impl Collection {
         GroupRequestHeader {
             group_id: group,
             collection_uid: self.entry.uid,
-            dimension: self.dimension() as u32,
-            vector_space_id: self.space_id().to_owned(),
+            vectors: self.entry.vectors.clone(),
+            last_vector_id: self.last_vector_id,
             quantization: self.entry.quantization,
             cluster_id: self.cluster_id.clone(),
             without_thumbnails: self.entry.without_thumbnails,
@@ -45,6 +61,16 @@ impl Collection {
             ..GroupRequestHeader::default()
         }
     }
+}
+
+/// The dimension of a named vector.
+pub(crate) fn dimension(vector: &NamedVector) -> usize {
+    vector.vector_space.as_ref().map_or(0, |space| space.dimension as usize)
+}
+
+/// The id of a named vector's space.
+pub(crate) fn space_id(vector: &NamedVector) -> &str {
+    vector.vector_space.as_ref().map_or("", |space| &space.id)
 }
 
 /// The cluster, at one metadata version.
@@ -59,12 +85,17 @@ pub(crate) struct ClusterMap {
     /// The collection of each alias. No collection has the name of an alias.
     pub(crate) aliases: BTreeMap<String, String>,
     pub(crate) encoder_space: Option<VectorSpace>,
+    /// Ordered by name.
+    pub(crate) models: Vec<Model>,
+    /// Ordered by id.
+    pub(crate) jobs: Vec<JobEntry>,
     pub(crate) moves_paused: bool,
     pub(crate) slot_moves: Vec<SlotMove>,
     /// Id of the latest slot move.
     pub(crate) last_move_id: u64,
     /// The number of shard groups that the cluster is to have.
     pub(crate) wanted_groups: u32,
+    by_uid: BTreeMap<u64, Arc<Collection>>,
     slots: Box<[GroupId]>,
     all_nodes: Vec<NodeId>,
 }
@@ -75,6 +106,13 @@ impl ClusterMap {
         let mut request = request.clone();
         if let Some(header) = request.header() {
             header.epoch = self.epoch;
+            // A group that has got its slots since must not get images without the vectors that a job has filled in there.
+            let now = self.by_uid.get(&header.collection_uid).filter(|now| now.cluster_id == header.cluster_id);
+            if let Some(now) = now.filter(|now| {
+                (now.last_vector_id, now.entry.vectors.len()) != (header.last_vector_id, header.vectors.len())
+            }) {
+                (header.vectors, header.last_vector_id) = (now.entry.vectors.clone(), now.last_vector_id);
+            }
             header.now = (!header.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
             header.slots_index = self.groups.get(&header.group_id).map_or(0, |group| group.slots_index);
         }
@@ -109,12 +147,15 @@ impl ClusterMap {
         if let Some(slot) = slots.iter().position(|g| *g == METADATA_GROUP) {
             return Err(format!("slot {slot} belongs to no group"));
         }
-        let collections = metadata
+        let collections: BTreeMap<_, _> = metadata
             .collections
             .into_iter()
             .filter_map(|c| {
                 let (entry, cluster_id) = (c.collection?, metadata.cluster_id.clone());
-                Some((entry.name.clone(), Arc::new(Collection { entry, deleting: c.deleting, cluster_id })))
+                Some((
+                    entry.name.clone(),
+                    Arc::new(Collection { entry, deleting: c.deleting, last_vector_id: c.last_vector_id, cluster_id }),
+                ))
             })
             .collect();
         Ok(Self {
@@ -123,7 +164,10 @@ impl ClusterMap {
             cluster_id: metadata.cluster_id,
             all_nodes: nodes.keys().copied().collect(),
             nodes,
+            by_uid: collections.values().map(|collection| (collection.entry.uid, Arc::clone(collection))).collect(),
             collections,
+            models: metadata.models,
+            jobs: metadata.jobs,
             aliases: metadata.aliases.into_iter().map(|alias| (alias.name, alias.collection)).collect(),
             encoder_space: metadata.encoder_space.filter(|s| !s.id.is_empty()),
             moves_paused: metadata.moves_paused,
@@ -136,6 +180,11 @@ impl ClusterMap {
             groups,
             slots,
         })
+    }
+
+    /// The model that the shard nodes were started with.
+    pub(crate) fn default_model(&self) -> Option<&Model> {
+        self.models.iter().find(|model| model.vector_space == self.encoder_space)
     }
 
     /// The group that owns the slot of an image id.
@@ -181,9 +230,9 @@ impl ClusterMap {
         self.collections.get(self.resolve(name)).filter(|c| !c.deleting)
     }
 
-    /// The collection with this uid, unless it is being deleted. `name` is the name or alias that it probably has.
-    pub(crate) fn pinned_collection(&self, name: &str, uid: u64) -> Option<&Arc<Collection>> {
-        self.collection(name).into_iter().chain(self.collections.values()).find(|c| c.entry.uid == uid && !c.deleting)
+    /// The collection with this uid, unless it is being deleted.
+    pub(crate) fn pinned_collection(&self, uid: u64) -> Option<&Arc<Collection>> {
+        self.by_uid.get(&uid).filter(|collection| !collection.deleting)
     }
 }
 

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{GroupHit, GroupHitsBy, GroupQuery, ScoreScale, SearchGroupResponse};
+use omma_common::ids::{GroupId, VectorId};
+use omma_proto::internal::v1::{GroupHit, GroupHitsBy, GroupQuery, ScoreScale, SearchGroupResponse, VectorQuery};
 use omma_proto::v1::{Filter, GroupBy, Hit, SearchResponse, SearchTimings};
 
 use super::best_hits::BestHits;
@@ -15,12 +14,13 @@ use super::freshness::Freshness;
 use super::relevance::relevance;
 use crate::metrics::PARTIAL;
 
-/// A query whose embedding is known.
+/// A query whose embeddings are known.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct EncodedQuery {
-    /// Unit-length, packed little-endian f32.
-    pub(crate) embedding: Bytes,
-    /// What scores mean for this embedding, if that is known.
+    pub(crate) vectors: Vec<VectorQuery>,
+    /// The names of these vectors.
+    pub(crate) names: Vec<String>,
+    /// What its scores mean, if that is known.
     pub(crate) scale: Option<ScoreScale>,
     /// Timings of the part that took longest to encode.
     pub(crate) timings: SearchTimings,
@@ -43,8 +43,8 @@ pub(crate) struct EncodedQuery {
 impl EncodedQuery {
     /// The query as the groups get it.
     pub(crate) fn for_groups(&self) -> GroupQuery {
-        let (embedding, filter) = (self.embedding.clone(), self.filter.clone());
-        GroupQuery { embedding, k: self.group_k(), filter, group_by: self.group_by(), accuracy: self.accuracy }
+        let (vectors, filter) = (self.vectors.clone(), self.filter.clone());
+        GroupQuery { vectors, k: self.group_k(), filter, group_by: self.group_by(), accuracy: self.accuracy }
     }
 
     /// Hits to request from each group: more if some will be dropped.
@@ -82,6 +82,8 @@ pub(crate) struct Merge<'a> {
     asked: usize,
     /// The groups that did not answer in some round.
     failures: Vec<(GroupId, ApiError)>,
+    /// Number of images that lack each vector, in the latest round.
+    unseen: BTreeMap<VectorId, u64>,
     /// Time that the merge itself has taken.
     merging: Duration,
 }
@@ -89,7 +91,7 @@ pub(crate) struct Merge<'a> {
 impl<'a> Merge<'a> {
     pub(crate) fn new(queries: &'a [EncodedQuery], options: &'a RequestOptions) -> Self {
         let queries = queries.iter().map(|query| (query, BestHits::new(query))).collect();
-        Self { options, queries, asked: 0, failures: Vec::new(), merging: Duration::ZERO }
+        Self { options, queries, asked: 0, failures: Vec::new(), unseen: BTreeMap::new(), merging: Duration::ZERO }
     }
 
     /// The queries to send to all groups in the next round; none once all hits are known.
@@ -101,9 +103,16 @@ impl<'a> Merge<'a> {
     pub(crate) fn add(&mut self, answers: Answers<SearchGroupResponse>) -> Result<(), ApiError> {
         let (begun, asked) = (Instant::now(), answers.len());
         let (mut failures, mut partials) = (Vec::new(), Vec::new());
+        self.unseen.clear();
         for (group, answer) in answers {
             match answer {
-                Ok(answer) => partials.push(answer.hits.into_iter()),
+                Ok(answer) => {
+                    answer
+                        .unseen_counts
+                        .into_iter()
+                        .for_each(|(id, count)| *self.unseen.entry(id).or_default() += count);
+                    partials.push(answer.hits.into_iter());
+                }
                 Err(error) => failures.push((group, error)),
             }
         }
@@ -138,7 +147,17 @@ impl<'a> Merge<'a> {
                 ..query.timings
             };
             let (coverage, unknown_words) = (Some(coverage.clone()), query.unknown_words.clone());
-            SearchResponse { hits, coverage, timings: Some(timings), unknown_words, unknown_attributes: Vec::new() }
+            let unseen = query.vectors.iter().filter_map(|vector| self.unseen.get(&vector.vector_id)).max();
+            let (vectors, unseen_count) = (query.names.clone(), unseen.copied().unwrap_or(0));
+            SearchResponse {
+                hits,
+                coverage,
+                timings: Some(timings),
+                unknown_words,
+                vectors,
+                unseen_count,
+                ..Default::default()
+            }
         });
         responses.collect()
     }

@@ -33,7 +33,11 @@ impl MetadataService for FakeNode {
         let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != state.metadata.cluster_id;
         let news = other || state.metadata.version > request.known_version;
         let metadata = news.then(|| state.metadata.clone());
-        Ok(Response::new(node::GetMetadataResponse { metadata, leaders: leaders.collect(), calibration: None }))
+        Ok(Response::new(node::GetMetadataResponse {
+            metadata,
+            leaders: leaders.collect(),
+            traits: Default::default(),
+        }))
     }
 
     async fn propose_metadata(
@@ -46,7 +50,7 @@ impl MetadataService for FakeNode {
         let outcome = apply(metadata, request.into_inner().command.unwrap().command.unwrap());
         metadata.version += 1;
         let version = metadata.version;
-        let outcome = node::MetadataOutcome { outcome: Some(outcome), version, first_command: None };
+        let outcome = node::MetadataOutcome { outcome: Some(outcome), version, first_command: None, job_id: 0 };
         Ok(Response::new(node::ProposeMetadataResponse { outcome: Some(outcome) }))
     }
 
@@ -122,10 +126,13 @@ fn create_collection(metadata: &mut node::Metadata, c: node::CreateCollection) -
         Some(i) if metadata.collections[i].deleting => refusal(node::MetadataRefusal::CollectionDeleting),
         Some(_) => refusal(node::MetadataRefusal::CollectionExists),
         None => {
+            let pb::NewVector { name, model, vector_space, .. } = c.vectors[0].clone();
             let collection = pb::Collection {
                 name: c.name,
                 uid: metadata.next_collection_uid,
-                vector_space: c.vector_space,
+                vector_space: vector_space.clone(),
+                default_vector: name.clone(),
+                vectors: vec![pb::NamedVector { id: 1, name, model, vector_space, ..Default::default() }],
                 create_time: c.create_time,
                 image_count: None,
                 quantization: c.quantization,
@@ -136,6 +143,7 @@ fn create_collection(metadata: &mut node::Metadata, c: node::CreateCollection) -
             metadata.collections.push(node::CollectionEntry {
                 collection: Some(collection.clone()),
                 deleting: false,
+                last_vector_id: 1,
                 request_id: c.request_id,
             });
             Outcome::Done(collection)

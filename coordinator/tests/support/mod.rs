@@ -178,6 +178,11 @@ fn form(state: &mut State, addresses: &[SocketAddr]) {
         groups: groups.collect(),
         next_collection_uid: 1,
         encoder_space: Some(pb::VectorSpace { id: "omma-enc-test".into(), dimension: DIMENSION }),
+        models: vec![pb::Model {
+            name: "test".into(),
+            vector_space: Some(pb::VectorSpace { id: "omma-enc-test".into(), dimension: DIMENSION }),
+            files: Vec::new(),
+        }],
         ..Default::default()
     };
     state.leaders = (1..=GROUPS).map(|g| (g, (u64::from(g), 1))).chain([(0, (1, 1))]).collect();

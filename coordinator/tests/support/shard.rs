@@ -86,8 +86,8 @@ impl ShardService for FakeNode {
             return Err(ApiError::new(Reason::SlotsMoved, "by a newer map").into());
         }
         let records = state.records.entry(header.group_id).or_default();
-        let search = |node::GroupQuery { embedding, k, .. }: &node::GroupQuery| {
-            let query = vector::from_bytes(embedding).unwrap();
+        let search = |node::GroupQuery { vectors, k, .. }: &node::GroupQuery| {
+            let query = vector::from_bytes(&vectors[0].embedding).unwrap();
             let of_collection = records.iter().filter(|((uid, _), _)| *uid == header.collection_uid);
             let mut hits: Vec<_> = of_collection
                 .map(|((_, id), (v, attributes))| node::GroupHit {
@@ -101,7 +101,7 @@ impl ShardService for FakeNode {
             node::GroupHits { hits }
         };
         let hits = request.queries.iter().map(search).collect();
-        Ok(Response::new(node::SearchGroupResponse { hits, applied_index }))
+        Ok(Response::new(node::SearchGroupResponse { hits, applied_index, unseen_counts: BTreeMap::new() }))
     }
 
     async fn encode_text(
@@ -125,10 +125,24 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn delete_matching(
+    async fn store_model_file(
         &self,
-        _: Request<node::DeleteMatchingRequest>,
-    ) -> Result<Response<node::DeleteMatchingResponse>, Status> {
+        _: Request<node::StoreModelFileRequest>,
+    ) -> Result<Response<node::StoreModelFileResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn read_model_file(
+        &self,
+        _: Request<node::ReadModelFileRequest>,
+    ) -> Result<Response<node::ReadModelFileResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn prepare_model(
+        &self,
+        _: Request<node::PrepareModelRequest>,
+    ) -> Result<Response<node::PrepareModelResponse>, Status> {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
@@ -212,6 +226,7 @@ impl ShardService for FakeNode {
             records.keys().for_each(|(uid, _)| *counts.entry((*group, *uid)).or_default() += 1);
         }
         let collections = counts.into_iter().map(|((group_id, collection_uid), image_count)| node::CollectionCount {
+            vector_counts: [(1, image_count)].into(),
             group_id,
             collection_uid,
             image_count,

@@ -192,10 +192,11 @@ async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
 
     let request =
         DeleteMatchingImagesRequest { collection: COLLECTION.into(), filter: Some(cheap()), ..Default::default() };
-    let answer = client.images().delete_matching_images(request).await?.into_inner();
+    let job = client.images().delete_matching_images(request).await?.into_inner().job.unwrap_or_default();
+    let answer = client.wait_for_job(job.job_id, Duration::from_secs(60)).await?;
     let left: Vec<_> = model.iter().filter(|(_, (_, price))| *price >= 5.0).map(|(id, _)| id).collect();
     let deleted = (model.len() - left.len()) as u64;
-    ensure!((answer.deleted_count, answer.remaining_count) == (deleted, 0), "{answer:?}, not {deleted}");
+    ensure!((answer.done_count, answer.remaining_count) == (deleted, 0), "{answer:?}, not {deleted}");
     ensure!(listed(client, ListImagesRequest::default()).await?.iter().eq(left), "what is left");
     Ok(())
 }

@@ -25,6 +25,9 @@ const READS: [&str; 4] = [
     "POST /v1/collections/{collection}/search/batch",
 ];
 
+/// Routes that write without a request id: a file's digest and a model's files say what is meant.
+const BY_CONTENT: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
+
 /// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
 struct Case {
     route: &'static str,
@@ -40,6 +43,14 @@ const CREATE_OTHER: &str = r#"PUT collections/$-2 {"vector_space": {"id": "s", "
 const PUT: &str = r#"PUT collections/$/images/a {"embedding": [1, 0], "attributes": {"v": 1}}"#;
 const PUT_NEWER: &str = r#"PUT collections/$/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
 const PUT_OTHER: &str = r#"PUT collections/$-2/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
+const LOAD: &str = "PUT models/efficientnet-lite0-512 {}";
+const ADD: &str =
+    r#"POST collections/$/vectors {"vector": {"name": "v", "vector_space": {"id": "t", "dimension": 2}}}"#;
+const DROP: &str = "DELETE collections/$/vectors/v";
+/// Its job never ends. `JOB` is the collection's newest one.
+const FOLLOW: &str = r#"POST collections/$/vectors {"vector": {"model": "efficientnet-lite0", "background": true}}"#;
+const PAUSE: &str = "POST jobs/JOB/pause";
+const RESUME: &str = "POST jobs/JOB/resume";
 const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
 const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 
@@ -62,7 +73,13 @@ const OF_IMAGES: [(&str, &str); 7] = [
 
 /// `NODE` is a node without replicas, `SPARE` a drained one.
 #[rustfmt::skip]
-const OTHERS: [Case; 11] = [
+const OTHERS: [Case; 17] = [
+    Case { route: "POST /v1/collections/{collection}/vectors", before: &[CREATE], write: ADD, between: &[DROP] },
+    Case { route: "DELETE /v1/collections/{collection}/vectors/{vector}", before: &[CREATE, ADD], write: DROP, between: &[ADD] },
+    Case { route: "POST /v1/jobs/{job_id}/pause", before: &[CREATE, FOLLOW], write: PAUSE, between: &[RESUME] },
+    Case { route: "POST /v1/jobs/{job_id}/resume", before: &[CREATE, FOLLOW, PAUSE], write: RESUME, between: &[PAUSE] },
+    Case { route: "POST /v1/jobs/{job_id}/cancel", before: &[CREATE, FOLLOW], write: "POST jobs/JOB/cancel", between: &[] },
+    Case { route: "DELETE /v1/models/{model}", before: &[LOAD], write: "DELETE models/efficientnet-lite0-512", between: &[LOAD] },
     Case { route: "PUT /v1/collections/{collection}", before: &[], write: CREATE, between: &["DELETE collections/$"] },
     Case { route: "PATCH /v1/collections/{collection}", before: &[CREATE], write: r#"PATCH collections/$ {"expiry_attribute": "a"}"#,
         between: &[r#"PATCH collections/$ {"expiry_attribute": "b"}"#] },
@@ -90,6 +107,11 @@ struct Api {
 impl Api {
     /// Sends a request; returns its status and its answer, without the session token.
     async fn send(&self, request: &str, name: &str, key: &str) -> Result<(u16, Value)> {
+        if request.contains("JOB") {
+            let (_, jobs) = Box::pin(self.send("GET jobs?collection=$", name, "")).await?;
+            return Box::pin(self.send(&request.replace("JOB", &jobs["jobs"][0]["job_id"].to_string()), name, key))
+                .await;
+        }
         let request = request.replace('$', name).replace("NODE", self.cluster.shard_address(1)?);
         let request = request.replace("SPARE", self.cluster.shard_address(2)?);
         let mut parts = request.splitn(3, ' ');
@@ -104,7 +126,13 @@ impl Api {
 
     async fn all(&self, requests: &[&str], name: &str) -> Result<()> {
         for request in requests {
-            let (status, answer) = self.send(request, name, "").await?;
+            let (mut status, mut answer) = self.send(request, name, "").await?;
+            let deadline = tokio::time::Instant::now() + PATIENCE;
+            while *request == LOAD && status == 200 && answer["model"].is_null() {
+                ensure!(tokio::time::Instant::now() < deadline, "{request}: {answer}");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                (status, answer) = self.send(request, name, "").await?;
+            }
             ensure!(status == 200, "{request}: {answer}");
         }
         Ok(())
@@ -115,9 +143,22 @@ impl Api {
         let status = self.cluster.status().await?;
         let active = status.nodes.iter().filter(|node| node.state() == NodeState::Active).map(|node| node.node_id);
         let mut state = vec![json!([status.moves_paused, status.wanted_group_count, active.collect::<Vec<_>>()])];
-        for read in ["GET collections", "GET aliases", "GET collections/$/images", "GET collections/$-2/images"] {
+        let (_, jobs) = self.send("GET jobs", name, "").await?;
+        state.extend(
+            jobs["jobs"]
+                .as_array()
+                .context("no jobs")?
+                .iter()
+                .map(|job| json!([job["job_id"], job["state"] == "paused"])),
+        );
+        for read in ["GET aliases", "GET models", "GET collections/$/images", "GET collections/$-2/images"] {
             state.push(self.send(read, name, "").await?.1);
         }
+        // Without what a job that follows may change meanwhile.
+        let (_, mut collections) = self.send("GET collections", name, "").await?;
+        let all = collections["collections"].as_array_mut().context("no collections")?;
+        all.retain(|collection| collection["vectors"][1]["background"] != true);
+        state.push(collections);
         Ok(state.into())
     }
 
@@ -127,11 +168,16 @@ impl Api {
         self.all(before, name).await?;
         let first = self.send(write, name, key).await?;
         ensure!(first.0 == 200 && first.1.get("error").is_none(), "{write}: {first:?}");
+        if let Some(job_id) = first.1["job"]["job_id"].as_u64() {
+            ensure!(first.1["job"]["state"] == "done", "job {job_id} could still delete what comes next: {first:?}");
+        }
         self.all(between, name).await?;
         let state = self.state(name).await?;
         let second = self.send(write, name, key).await?;
         Ok(match self.state(name).await? == state {
             false => Some(format!("{write}: had a second effect")),
+            // These show the job as it is now.
+            true if write.contains("JOB") && second.0 == first.0 => None,
             true => (second != first).then(|| format!("{write}: answered {first:?}, and then {second:?}")),
         })
     }
@@ -159,8 +205,12 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
     for (path, methods) in openapi["paths"].as_object().context("no paths")? {
         for method in methods.as_object().context("no methods")?.keys().filter(|method| *method != "get") {
             let route = format!("{} {path}", method.to_uppercase());
-            let mut known =
-                OF_IMAGES.iter().map(|case| case.0).chain(OTHERS.iter().map(|case| case.route)).chain(READS);
+            let mut known = OF_IMAGES
+                .iter()
+                .map(|case| case.0)
+                .chain(OTHERS.iter().map(|case| case.route))
+                .chain(READS)
+                .chain(BY_CONTENT);
             ensure!(known.any(|known| known == route), "{route} has no case");
         }
     }

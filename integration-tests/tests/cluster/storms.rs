@@ -5,6 +5,7 @@
 //! ```text
 //! cargo build --workspace --bins
 //! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_storms
+//! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_jobs
 //! OMMA_KILLS=1000 cargo test --workspace --test cluster storms -- --ignored --nocapture many_kills
 //! ```
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
-use omma_integration_tests::storm::{Report, StormOptions, cluster_options, run};
+use omma_integration_tests::storm::{Report, StormOptions, cluster_options, filling, run};
 use omma_integration_tests::vectors::seed;
 use serde_json::json;
 
@@ -48,6 +49,28 @@ async fn fixed_seeds() -> Result<()> {
         let storm = StormOptions { seed, lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
         let report = run(cluster_options("storm"), &storm).await?;
         note!("storm: {}", told(seed, &report));
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_go_on_and_store_no_stale_vector() -> Result<()> {
+    let storm =
+        StormOptions { seed: seed("jobs"), lasts: Duration::from_secs(12), clients: CLIENTS, only_kills: false };
+    let (fills, writes) = filling::run(cluster_options("job_storm"), &storm).await?;
+    note!("storm with jobs: {fills} fills, {writes} writes");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a minute for each storm; see the file's head"]
+async fn many_jobs() -> Result<()> {
+    let (storms, first) =
+        (std::env::var("OMMA_STORMS").ok().and_then(|v| v.parse().ok()).unwrap_or(5), seed("many_jobs"));
+    for seed in (0..storms).map(|i| first.wrapping_add(i)) {
+        let storm = StormOptions { seed, lasts: Duration::from_secs(40), clients: CLIENTS, only_kills: false };
+        let (fills, writes) = filling::run(cluster_options("many_jobs"), &storm).await?;
+        note!("storm with jobs: seed {seed}, {fills} fills, {writes} writes");
     }
     Ok(())
 }

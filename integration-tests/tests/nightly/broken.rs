@@ -16,7 +16,7 @@ use omma_integration_tests::disks::can_mount;
 use omma_integration_tests::folders::{build_flags, repository};
 use omma_integration_tests::note;
 use omma_integration_tests::power::lost_in_power_failures;
-use omma_integration_tests::storm::{StormOptions, cluster_options, run};
+use omma_integration_tests::storm::{StormOptions, cluster_options, filling, run};
 
 /// Seeds of the storms. One of them must reveal the bug.
 const SEEDS: std::ops::Range<u64> = 1..9;
@@ -42,8 +42,12 @@ async fn caught(what: &str, words: &[&str]) -> Result<()> {
     let options = broken(what, cluster_options("broken"))?;
     for seed in SEEDS {
         let storm = StormOptions { seed, lasts: Duration::from_secs(25), clients: 6, only_kills: false };
-        match run(options.clone(), &storm).await {
-            Ok(_) => note!("{what}: not noticed with seed {seed}"),
+        let outcome = match what {
+            "stale-vectors" => filling::run(options.clone(), &storm).await.map(drop),
+            _ => run(options.clone(), &storm).await.map(drop),
+        };
+        match outcome {
+            Ok(()) => note!("{what}: not noticed with seed {seed}"),
             Err(error) => {
                 let told = format!("{error:#}");
                 ensure!(words.iter().any(|word| told.contains(word)), "another complaint: {told}");
@@ -68,6 +72,12 @@ async fn stale_reads_are_caught() -> Result<()> {
 #[ignore = "builds and runs broken nodes; see the file's head"]
 async fn forgotten_answers_are_caught() -> Result<()> {
     caught("forgotten-answers", &["when sent again", NO_ORDER]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "builds and runs broken nodes; see the file's head"]
+async fn stale_vectors_are_caught() -> Result<()> {
+    caught("stale-vectors", &["has a stale vector"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -626,12 +626,12 @@ impl ::prost::Name for SetJobState {
         "/omma.internal.v1.SetJobState".into()
     }
 }
-/// The leader of a shard group reports a step. It is refused (JOB_ENDED) if no further step may follow, but still counts.
+/// The leader of a shard group reports a step.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportJob {
     #[prost(uint64, tag = "1")]
     pub job_id: u64,
-    /// Absent: only asks whether a step may follow.
+    /// Absent: only asks whether a step may begin, and is refused (JOB_ENDED) if not.
     #[prost(message, optional, tag = "2")]
     pub part: ::core::option::Option<JobPart>,
     /// Images that the step has dealt with.
@@ -1730,7 +1730,7 @@ pub struct ImageCommand {
     /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
-    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub command: ::core::option::Option<image_command::Command>,
 }
 /// Nested message and enum types in `ImageCommand`.
@@ -1751,8 +1751,6 @@ pub mod image_command {
         Purge(super::PurgeRecords),
         #[prost(message, tag = "9")]
         Forget(super::ForgetOutcomes),
-        #[prost(message, tag = "10")]
-        SetVectors(super::VectorSet),
     }
 }
 impl ::prost::Name for ImageCommand {
@@ -1786,6 +1784,7 @@ impl ::prost::Name for VectorSet {
         "/omma.internal.v1.VectorSet".into()
     }
 }
+/// Without records, it only tells the group of the collection's vectors.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PutRecords {
     /// What the proposer knew. The put is refused if the group knows a newer vector, which its pictures would lack.

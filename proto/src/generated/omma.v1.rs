@@ -941,7 +941,7 @@ pub mod collection_service_client {
         }
         /// Adds a named vector. With a model, a job fills it from the thumbnails while the collection answers. Once every image
         /// has it, it becomes the default. If the collection has the vector already, this starts its job again, unless that is
-        /// still there. VECTOR_EXISTS if the name is that of another vector.
+        /// running. VECTOR_EXISTS if the name is that of another vector.
         pub async fn add_vector(
             &mut self,
             request: impl tonic::IntoRequest<super::AddVectorRequest>,
@@ -1153,7 +1153,7 @@ pub mod collection_service_server {
         >;
         /// Adds a named vector. With a model, a job fills it from the thumbnails while the collection answers. Once every image
         /// has it, it becomes the default. If the collection has the vector already, this starts its job again, unless that is
-        /// still there. VECTOR_EXISTS if the name is that of another vector.
+        /// running. VECTOR_EXISTS if the name is that of another vector.
         async fn add_vector(
             &self,
             request: tonic::Request<super::AddVectorRequest>,

@@ -119,6 +119,7 @@ mod tests {
         let image = BackupImage {
             id: "a".into(),
             embedding: vec![0, 0, 128, 63],
+            embeddings: vec![crate::v1::BackupEmbedding { vector: "v".into(), values: vec![0, 0, 128, 191] }],
             attributes: [("n".into(), crate::attributes::float(3.0))].into(),
             content_digest: vec![7, 255],
             thumbnail: vec![1],

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::*;
 
 use super::{ApiResult, ShardApi};
 use crate::group::Barrier;
-use crate::images::command::RECORDS_PER_COMMAND;
+use crate::images::command::{RECORDS_PER_COMMAND, vector_set};
 use crate::node::blocking;
 
 /// Approximate bytes of records in one answer: far below the largest message, so that even one large record fits.
@@ -47,10 +47,17 @@ impl ShardApi {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
         let (records, put_micros) = (request.records, crate::images::now_micros());
-        let (dimension, quantization) = (header.dimension, header.quantization);
-        let command = Command::Put(PutRecords { dimension, records, quantization, put_micros, ..Default::default() });
+        let (vectors, quantization) = (Some(vector_set(&header.vectors, header.last_vector_id)), header.quantization);
+        let records = records.into_iter().map(|record| without_dropped(record, &header)).collect();
+        let command = Command::Put(PutRecords { vectors, records, quantization, put_micros, ..Default::default() });
         let command = self.command(&header, request.request_id, command);
         let (_, applied_index) = shard.propose_command(command, deadline).await?;
         Ok(ImportRecordsResponse { applied_index })
     }
+}
+
+/// The sender may have learnt since it made the record that one of its vectors is dropped.
+fn without_dropped(mut record: PutRecord, header: &GroupRequestHeader) -> PutRecord {
+    record.embeddings.retain(|id, _| header.vectors.iter().any(|vector| vector.id == *id));
+    record
 }

@@ -27,7 +27,7 @@ pub(super) fn check_cluster(requested: &str, own: &str) -> ApiResult<()> {
 
 impl Node {
     /// Refuses images at once if this node does not lead, disk space is low, or too many images are unindexed.
-    pub(super) fn check_can_store(&self, shard: &LocalReplica, uid: u64) -> ApiResult<()> {
+    pub(crate) fn check_can_store(&self, shard: &LocalReplica, uid: u64) -> ApiResult<()> {
         // A follower cannot propose either, but would encode the pictures first.
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;

@@ -17,6 +17,7 @@ impl From<StateError> for ApiError {
             StateError::BackupExpired => Reason::BackupExpired,
             StateError::TooManyBackups(_) => Reason::Overloaded,
             StateError::Dropped => Reason::CollectionNotFound,
+            StateError::VectorDropped => Reason::VectorNotFound,
             StateError::SlotsMoved => Reason::SlotsMoved,
             StateError::Store(_)
             | StateError::File { .. }
@@ -58,6 +59,10 @@ pub(super) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
         ImageRefusal::RequestIdReused => {
             ApiError::field("request_id", "was used before, for another write: use a new one for each write")
         }
+        ImageRefusal::StaleVectors => ApiError::new(
+            Reason::VectorsChanged,
+            format!("collection {uid} has got another vector just now: try again"),
+        ),
         ImageRefusal::SlotsMoved => StateError::SlotsMoved.into(),
         ImageRefusal::OutOfStep => {
             ApiError::new(Reason::MembersChanged, "the move of slots is at another step than the request expects")

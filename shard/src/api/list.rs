@@ -1,21 +1,14 @@
-//! Returns images of one group by id. Lists, counts and deletes those that match a filter.
-
-use std::time::Duration;
+//! Returns images of one group by id. Lists and counts those that match a filter.
 
 use omma_common::deadline::Deadline;
-use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
 
 use super::search::{GroupRead, ResponseBudget, barrier};
-use super::{ApiResult, BudgetedResult, ShardApi, errors};
-use crate::group::Barrier;
+use super::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ImageFields, ListOptions};
 use crate::node::blocking;
-
-/// Time after which a call starts no further deletions.
-const MAX_DELETE_TIME: Duration = Duration::from_secs(2);
 
 impl ShardApi {
     pub(super) async fn get(
@@ -47,43 +40,17 @@ impl ShardApi {
         let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.count(request)).await
     }
-
-    /// Deletes until no image matches or the time is up. The client learns how many images remain, and calls again.
-    pub(super) async fn delete_matching(
-        &self,
-        request: DeleteMatchingRequest,
-        deadline: Deadline,
-    ) -> ApiResult<DeleteMatchingResponse> {
-        let (shard, header) = self.local_replica(request.header)?;
-        shard.replica.check_leader()?;
-        let filter = request.filter.filter(|f| f.condition.is_some()).ok_or_else(|| errors::missing("filter"))?;
-        let min_time_left = deadline.left().saturating_sub(MAX_DELETE_TIME.min(deadline.left() / 2));
-        let mut done = DeleteMatchingResponse { applied_index: shard.replica.status().applied, ..Default::default() };
-        loop {
-            // This is a linearizable read, so that it finds all acknowledged images.
-            let read = self.begin_read(Some(header.clone()), Some(Barrier::Linearizable), request.client, deadline);
-            let (read, filter) = (read.await?, filter.clone());
-            if request.dry_run {
-                return Ok(DeleteMatchingResponse { applied_index: shard.replica.status().applied, ..done });
-            }
-            let found =
-                blocking(move || read.state.matching(header.collection_uid, &filter).map_err(|e| read.error(e)))
-                    .await?;
-            if found.ids.is_empty() || deadline.left() < min_time_left {
-                return Ok(done);
-            }
-            let (outcome, index) = shard.propose("", header.collection_uid, Command::Delete(found), deadline).await?;
-            done.deleted_count += outcome.deleted_count;
-            done.applied_index = index;
-        }
-    }
 }
 
 impl GroupRead {
+    fn fields(&self, embedding: bool, thumbnail: bool) -> ImageFields<'_> {
+        ImageFields { embedding, thumbnail, names: &self.header.vectors }
+    }
+
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
         let are_still_served = self.state.serves(&request.ids)?;
         let expiry = Expiry::of(&self.header);
-        let parts = ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail };
+        let parts = self.fields(request.include_embedding, request.include_thumbnail);
         let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
         for id in &request.ids {
             self.check_deadline()?;
@@ -109,7 +76,7 @@ impl GroupRead {
             order: request.order.as_ref(),
             after: &request.after,
             count: request.count as usize,
-            parts: ImageFields { embedding: request.include_embedding, thumbnail: request.include_thumbnail },
+            parts: self.fields(request.include_embedding, request.include_thumbnail),
             slots: Some(&slots),
         };
         let page = self.state.list(self.header.collection_uid, &options).map_err(|e| self.error(e))?;

@@ -1,32 +1,31 @@
 //! Searches: the embedding of a query, then the nearest images of one group. Also the permits, limits and freshness checks of
 //! all reads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{Permits, QuotaGuard};
+use omma_common::ids::VectorId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::SlotSet;
 use omma_common::{telemetry, vector};
-use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::internal::v1::*;
 use omma_proto::v1::{Consistency, Filter};
 use prost::Message;
 use tracing::Instrument;
 
-use super::write::{check_space, count_refusal};
 use super::{ApiResult, BudgetedResult, ShardApi, errors};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::recall::AnsweredQuery;
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, ImageQuery, ImageState, colours};
+use crate::images::{Expiry, ImageQuery, ImageState, VectorTerm};
 use crate::metrics::{REFUSED, SEARCH_SECONDS};
 use crate::node::{LocalReplica, Node, blocking};
 use crate::store::StoreError;
-use omma_encoder::{Flow, TextEmbedding};
 
 /// A read of one group that may run: the replica is fresh enough, and it is the client's turn. Its methods block.
 pub(super) struct GroupRead {
@@ -40,40 +39,6 @@ pub(super) struct GroupRead {
 }
 
 impl ShardApi {
-    pub(super) async fn encode_query_picture(
-        &self,
-        request: EncodePictureRequest,
-        deadline: Deadline,
-    ) -> ApiResult<EncodePictureResponse> {
-        check_space(&self.node, &request.vector_space_id)?;
-        let flow = Flow { client: request.client, urgent: true };
-        let encoded =
-            self.node.encoder.encode(request.picture, flow, deadline, false).await.inspect_err(count_refusal)?;
-        Ok(EncodePictureResponse {
-            embedding: vector::to_bytes(&encoded.embedding),
-            decode_micros: encoded.decode.as_micros() as u64,
-            queue_micros: encoded.queue.as_micros() as u64,
-            inference_micros: encoded.inference.as_micros() as u64,
-        })
-    }
-
-    /// The encoder limits how many texts wait.
-    pub(super) async fn encode_text(
-        &self,
-        request: EncodeTextRequest,
-        deadline: Deadline,
-    ) -> ApiResult<EncodeTextResponse> {
-        check_space(&self.node, &request.vector_space_id)?;
-        let TextEmbedding { embedding, unknown, colours } =
-            self.node.encoder.embed_text(&request.text, deadline).await?;
-        let preferred = colours::filter(&colours);
-        let subject = match embedding {
-            Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),
-            None => Subject::OnlyColours(OnlyColours {}),
-        };
-        Ok(EncodeTextResponse { subject: Some(subject), unknown_words: unknown, preferred })
-    }
-
     pub(super) async fn search(
         &self,
         mut request: SearchGroupRequest,
@@ -125,21 +90,41 @@ impl GroupRead {
             budget.take(&found)?;
             hits.push(found);
         }
-        Ok(budget.attach_to(SearchGroupResponse { hits, applied_index: self.applied_index }))
+        let (applied_index, unseen_counts) = (self.applied_index, self.unseen_counts());
+        Ok(budget.attach_to(SearchGroupResponse { hits, applied_index, unseen_counts }))
+    }
+
+    /// How many images lack each vector, where any do.
+    fn unseen_counts(&self) -> BTreeMap<VectorId, u64> {
+        let stored = self.state.collection(self.header.collection_uid).unwrap_or_default();
+        let unseen = |id| stored.image_count.saturating_sub(stored.vectors.get(&id).map_or(0, |v| v.image_count));
+        self.header
+            .vectors
+            .iter()
+            .map(|vector| (vector.id, unseen(vector.id)))
+            .filter(|(_, count)| *count > 0)
+            .collect()
+    }
+
+    fn term(&self, query: VectorQuery) -> ApiResult<VectorTerm> {
+        let VectorQuery { vector_id: id, embedding, weight, missing_score } = query;
+        let vector = self.header.vectors.iter().find(|vector| vector.id == id).ok_or(StateError::VectorDropped)?;
+        let mut embedding = vector::from_bytes(&embedding).map_err(|e| ApiError::field("queries", e))?;
+        vector::normalise(&mut embedding, vector.vector_space.as_ref().map_or(0, |space| space.dimension as usize))
+            .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
+        Ok(VectorTerm { id, embedding, weight, missing_score })
     }
 
     /// Answers one of the queries.
     fn answer(&self, query: GroupQuery, slots: Option<&SlotSet>, attributes: bool) -> ApiResult<GroupHits> {
         self.check_deadline()?;
         let (uid, begun) = (self.header.collection_uid, Instant::now());
-        let mut embedding = vector::from_bytes(&query.embedding).map_err(|e| ApiError::field("queries", e))?;
-        vector::normalise(&mut embedding, self.header.dimension as usize)
-            .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
+        let vectors = query.vectors.into_iter().map(|term| self.term(term)).collect::<ApiResult<Vec<_>>>()?;
         let filter = self.without_expired(query.filter.filter(|filter| filter.condition.is_some()));
         let by = query.group_by.as_ref().filter(|by| !by.attribute.is_empty());
         let (k, accuracy) = (query.k as usize, query.accuracy.unwrap_or(1.0));
         let filter = filter.as_ref();
-        let query = ImageQuery { embedding: &embedding, k, accuracy, filter, slots, attributes };
+        let query = ImageQuery { vectors: &vectors, k, accuracy, filter, slots, attributes };
         let found = match by {
             None => self.state.search_in(uid, &query),
             Some(by) => self.state.search_per_value(uid, &query, by),
@@ -150,9 +135,20 @@ impl GroupRead {
             hits.iter_mut().for_each(|hit| hit.attributes.retain(|name, _| *name == by.attribute));
         }
         // While slots move, the exact search would include images of other groups.
-        if filter.is_none() && by.is_none() && self.state.slot_move().0.is_none() {
+        if filter.is_none()
+            && by.is_none()
+            && self.state.slot_move().0.is_none()
+            && let [term] = &vectors[..]
+        {
             let (hits, applied) = (&hits, self.applied_index);
-            let answered = || AnsweredQuery { uid, query: embedding, k, hits: hits.clone(), applied };
+            let answered = || AnsweredQuery {
+                uid,
+                vector: term.id,
+                query: term.embedding.clone(),
+                k,
+                hits: hits.clone(),
+                applied,
+            };
             self.node.recall.offer(&self.state, answered);
         }
         Ok(GroupHits { hits })

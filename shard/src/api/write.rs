@@ -1,31 +1,22 @@
 //! Writes. The images of a put become records, and the records become one command in the Raft log. Only the leader encodes
 //! the pictures, so that all replicas store the same embeddings.
 
-use bytes::Bytes;
-use futures::StreamExt;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::retry::Backoff;
-use omma_common::vector::{normalise, to_bytes};
+use omma_encoder::Flow;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
+use omma_proto::v1::PutResult;
 use omma_proto::v1::new_image::Content;
-use omma_proto::v1::{NewImage, PutResult};
 use prost::Message;
-use tonic::Code;
 
+use super::records::RecordBuilder;
 use super::{ApiResult, ShardApi, errors, group_commit};
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
-use crate::images::colours::{self, add_colours};
-use crate::images::command::{self, RECORDS_PER_COMMAND};
-use crate::images::{ImageState, StoredPicture, now_micros};
-use crate::metrics::REFUSED;
-use crate::node::{LocalReplica, Node, blocking};
-use omma_encoder::{Encoded, Flow};
-
-/// Most pictures of one request that wait for the encoder at once. The limit leaves room for other requests.
-const MAX_CONCURRENT_PICTURES: usize = 32;
+use crate::images::command::{self, RECORDS_PER_COMMAND, vector_set};
+use crate::images::now_micros;
+use crate::node::LocalReplica;
 
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
@@ -38,6 +29,10 @@ impl ShardApi {
         if !shard.state.may_write(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
+        // The command would be refused, too, but only after its pictures are encoded.
+        if shard.state.collection(header.collection_uid).is_some_and(|c| c.last_vector_id > header.last_vector_id) {
+            return Err(errors::refusal(ImageRefusal::StaleVectors, header.collection_uid));
+        }
         let flow = Flow { client: request.client, urgent: false };
         let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
         let builder = RecordBuilder { node: &self.node, state: &shard.state, header: &header, flow, deadline };
@@ -49,15 +44,18 @@ impl ShardApi {
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
-                let (dimension, quantization) = (header.dimension, header.quantization);
+                let (vectors, quantization) =
+                    (Some(vector_set(&header.vectors, header.last_vector_id)), header.quantization);
                 let (put_micros, expiry_attribute) = (now_micros(), header.expiry_attribute.clone());
-                let put = PutRecords { dimension, records, quantization, put_micros, expiry_attribute };
+                let put = PutRecords { vectors, records, quantization, put_micros, expiry_attribute };
                 shard.propose_command(self.command(&header, request.request_id, Command::Put(put)), deadline).await?
             }
         };
         let mut effects = outcome.effects.into_iter();
         let results = ids.into_iter().zip(prepared).map(|(id, prepared)| {
-            match prepared.and_then(|_| effects.next().filter(|effect| *effect != 0).ok_or_else(image_changed)) {
+            match prepared.and_then(|record| {
+                effects.next().filter(|effect| *effect != 0).ok_or_else(|| unexpected_image(&record))
+            }) {
                 Ok(effect) => PutResult { id, effect, error: None },
                 Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()) },
             }
@@ -125,115 +123,13 @@ impl LocalReplica {
     }
 }
 
-/// Prepares the records of one put.
-struct RecordBuilder<'a> {
-    node: &'a Node,
-    state: &'a ImageState,
-    header: &'a GroupRequestHeader,
-    flow: Flow,
-    deadline: Deadline,
-}
-
-impl RecordBuilder<'_> {
-    /// The record of each image, or its permanent error. A temporary error fails the whole call, so that the client can retry
-    /// it.
-    async fn records(&self, images: Vec<NewImage>) -> ApiResult<Vec<ApiResult<PutRecord>>> {
-        let images = images.into_iter().enumerate();
-        let records = futures::stream::iter(images.map(|(position, image)| self.record(position, image)));
-        let mut records = records.buffered(MAX_CONCURRENT_PICTURES);
-        let mut prepared = Vec::new();
-        while let Some(record) = records.next().await {
-            match record {
-                Err(error) if !matches!(error.reason.code(), Code::InvalidArgument | Code::FailedPrecondition) => {
-                    return Err(error);
-                }
-                record => prepared.push(record),
-            }
-        }
-        Ok(prepared)
+/// Why a record had no effect.
+fn unexpected_image(record: &PutRecord) -> ApiError {
+    match record.expected_etag {
+        None => ApiError::new(Reason::ImageNotFound, format!("there is no image {:?} to amend", record.id)),
+        Some(_) => ApiError::new(
+            Reason::ImageChanged,
+            "another client has stored, changed or deleted the image: read it again",
+        ),
     }
-
-    async fn record(&self, position: usize, image: NewImage) -> ApiResult<PutRecord> {
-        let NewImage { id, content, mut attributes, reencode, if_match, if_absent } = image;
-        let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
-        let (embedding, thumbnail, content_digest) = match content {
-            Some(Content::Embedding(embedding)) => {
-                let mut values = embedding.values;
-                normalise(&mut values, self.header.dimension as usize)
-                    .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", e))?;
-                (values, Bytes::new(), Bytes::new())
-            }
-            Some(Content::Picture(picture)) => {
-                let stored = self.picture(position, &id, picture, reencode).await?;
-                add_colours(&mut attributes, stored.colours);
-                (stored.embedding, stored.thumbnail, stored.content_digest.into())
-            }
-            None => return Err(errors::missing("content")),
-        };
-        let embedding = to_bytes(&embedding);
-        Ok(PutRecord {
-            id,
-            embedding,
-            attributes,
-            content_digest,
-            thumbnail,
-            create_micros: 0,
-            reencoded: reencode,
-            expected_etag,
-        })
-    }
-
-    /// What the record stores of a picture. A picture that is already stored is encoded again only with `reencode`.
-    async fn picture(&self, position: usize, id: &str, picture: Bytes, reencode: bool) -> ApiResult<StoredPicture> {
-        check_space(self.node, &self.header.vector_space_id)?;
-        let (state, uid, id, bytes) = (self.state.clone(), self.header.collection_uid, id.to_owned(), picture.clone());
-        let lookup = move || (blake3::hash(&bytes).as_bytes().to_vec(), state.stored(uid, &id));
-        let (digest, stored) = blocking(lookup).await;
-        match stored? {
-            Some(stored) if stored.content_digest == digest && !reencode => return Ok(stored),
-            _ => {}
-        }
-        let mut backoff = Backoff::in_cluster();
-        loop {
-            let thumbnail = !self.header.without_thumbnails;
-            let encoded = self.node.encoder.encode(picture.clone(), self.flow, self.deadline, thumbnail).await;
-            match encoded.inspect_err(count_refusal) {
-                // While the encoder is full, only a request's first picture is refused. Later ones wait: otherwise finished
-                // work would be lost, and two requests could make each other fail again and again.
-                Err(e) if e.reason == Reason::Overloaded && position > 0 && backoff.sleep(self.deadline).await => {}
-                encoded => {
-                    let Encoded { embedding, thumbnail, colours, .. } = encoded?;
-                    let colours = Some(colours::value(&colours));
-                    return Ok(StoredPicture { content_digest: digest, embedding, thumbnail, colours });
-                }
-            }
-        }
-    }
-}
-
-fn image_changed() -> ApiError {
-    ApiError::new(Reason::ImageChanged, "another client has stored, changed or deleted the image: read it again")
-}
-
-/// Counts a picture that the encoder refused because it is overloaded.
-pub(super) fn count_refusal(error: &ApiError) {
-    if error.reason == Reason::Overloaded {
-        REFUSED.with(&["encoder"]).inc();
-    }
-}
-
-/// Refuses pictures if this node's encoder does not produce the collection's vector space.
-pub(super) fn check_space(node: &Node, wanted: &str) -> ApiResult<()> {
-    let own = &node.encoder.info().space_id;
-    if wanted == own {
-        return Ok(());
-    }
-    if let Some(problem) = node.model_mismatch() {
-        return Err(ApiError::new(Reason::VectorSpaceMismatch, problem));
-    }
-    let message = format!(
-        "the collection is in vector space {wanted:?} and this cluster's encoder is {own:?}: \
-         send embeddings, or use a collection that was created without a vector space of its own"
-    );
-    Err(ApiError::new(Reason::VectorSpaceMismatch, message))
 }

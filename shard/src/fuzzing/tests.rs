@@ -162,11 +162,12 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
             groups,
             encoder_space: space(),
             feature_level: 0,
+            default_model: "m".into(),
         }),
         Command::PutNode(node::PutNode { node: Some(one(3)) }),
         Command::CreateCollection(node::CreateCollection {
             name: "photos".into(),
-            vector_space: space(),
+            vectors: vec![omma_proto::v1::NewVector { name: "v".into(), vector_space: space(), ..Default::default() }],
             request_id: "r".into(),
             ..Default::default()
         }),
@@ -176,7 +177,7 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         Command::SetNodeState(node::SetNodeState { node_id: 1, state: 2 }),
         Command::RemoveNode(node::RemoveNode { node_id: 1 }),
         Command::SetMovesPaused(node::SetMovesPaused { paused: true }),
-        Command::MarkCollectionDeleting(node::MarkCollectionDeleting { name: "photos".into() }),
+        Command::MarkCollectionDeleting(node::MarkCollectionDeleting { name: "photos".into(), time: None }),
         Command::RaiseFeatureLevel(node::RaiseFeatureLevel { feature_level: crate::metadata::feature_level::NEWEST }),
         Command::RemoveCollection(node::RemoveCollection { collection_uid: 1, last_group_id: 1 }),
     ];
@@ -200,16 +201,21 @@ fn an_outcome() -> node::StoredOutcome {
 }
 
 fn a_collection() -> node::StoredCollection {
-    node::StoredCollection { uid: 1, dimension: 2, ..Default::default() }
+    node::StoredCollection {
+        uid: 1,
+        vectors: crate::images::command::one_vector(2).unwrap().vectors,
+        last_vector_id: 1,
+        ..Default::default()
+    }
 }
 
 fn a_snapshot() -> Vec<node::SnapshotItem> {
     let start =
-        node::SnapshotStart { format: 3, collections: vec![a_collection()], applied_index: 9, ..Default::default() };
-    let embedding = [0.6f32, 0.8].iter().flat_map(|x| x.to_le_bytes()).collect::<Vec<_>>().into();
-    let thumbnail = vec![5; 9].into();
+        node::SnapshotStart { format: 4, collections: vec![a_collection()], applied_index: 9, ..Default::default() };
+    let values = [0.6f32, 0.8].iter().flat_map(|x| x.to_le_bytes()).collect::<Vec<_>>().into();
+    let (embeddings, thumbnail) = ([(1, node::KeyedEmbedding { key: 6 << 12, values })].into(), vec![5; 9].into());
     let record =
-        node::SnapshotRecord { collection_uid: 1, key: 5 << 12, record: Some(a_record()), embedding, thumbnail };
+        node::SnapshotRecord { collection_uid: 1, key: 5 << 12, record: Some(a_record()), embeddings, thumbnail };
     let end = node::SnapshotEnd { records: 1 };
     let items = [Item::Start(start), Item::Outcome(an_outcome()), Item::Record(record), Item::End(end)];
     items.into_iter().map(|item| node::SnapshotItem { item: Some(item) }).collect()
@@ -257,8 +263,7 @@ fn messages() -> Vec<Vec<u8>> {
 /// One record of each kind, in the order of `stored`.
 fn records() -> Vec<Vec<u8>> {
     let manifest = node::CheckpointManifest {
-        watermark: 4096,
-        graph_count: 1,
+        graphs: vec![node::CheckpointGraph { vector_id: 1, watermark: 4096, count: 1 }],
         collection: None,
         files: Some(node::CheckpointFiles {
             parts: 2,

@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use omma_common::ids::VectorId;
 use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
 use parking_lot::{Mutex, RwLock};
 
 use super::apply::digest::{self, Digest};
 use super::persist::checkpoint::{Checkpoint, CheckpointExtent};
+use super::persist::keys::RecordKey;
 use super::read::record_cache::RecordCache;
+use super::vector_index::VectorIndex;
 use crate::disk_space::DiskSpace;
 use crate::group::state_machine::StateError;
 use omma_index::attributes::AttributeIndex;
-use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, LiveIndex};
+use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, IndexStats, LiveIndex};
 
 /// Default size of the cache of recently read records, in bytes.
 const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
@@ -45,28 +48,31 @@ impl Default for ImagesConfig {
 }
 
 impl ImagesConfig {
-    /// The configuration of a collection's index.
-    pub(super) fn index(&self, stored: &StoredCollection) -> IndexConfig {
+    /// The configuration of the index of a collection's `vector`; `None` if it has no such vector.
+    pub(super) fn index(&self, stored: &StoredCollection, vector: VectorId) -> Option<IndexConfig> {
+        let dimension = stored.vectors.get(&vector)?.dimension as usize;
         let precision = match stored.quantization() {
             Quantization::Unspecified => self.precision.unwrap_or_default(),
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
         let Self { index_threads: threads, expansion_search, exact_below, .. } = *self;
-        IndexConfig {
+        Some(IndexConfig {
             quantization: precision,
             threads,
             expansion_search,
             exact_below,
-            ..IndexConfig::new(stored.dimension as usize)
-        }
+            ..IndexConfig::new(dimension)
+        })
     }
 }
 
 /// A collection that can be searched.
+#[derive(Default)]
 pub(crate) struct Collection {
     pub(super) uid: u64,
-    pub(super) index: LiveIndex,
+    /// A vector gets its index with its first embedding.
+    pub(super) vectors: RwLock<BTreeMap<VectorId, Arc<VectorIndex>>>,
     pub(super) attributes: RwLock<AttributeIndex>,
     /// What the newest checkpoint covers.
     pub(super) covered: Mutex<CheckpointExtent>,
@@ -74,24 +80,78 @@ pub(crate) struct Collection {
 
 impl Collection {
     /// An empty collection.
-    pub(super) fn new(uid: u64, config: IndexConfig) -> Result<Self, IndexError> {
-        Ok(Self { uid, index: LiveIndex::new(config)?, attributes: RwLock::default(), covered: Mutex::default() })
+    pub(super) fn new(uid: u64) -> Self {
+        Self { uid, ..Self::default() }
     }
 
-    /// Reads a checkpoint into memory. If its attribute index is unusable, that index begins empty.
-    pub(super) fn restore(uid: u64, config: IndexConfig, mut checkpoint: Checkpoint) -> Result<Self, IndexError> {
+    /// Reads a checkpoint into memory, without the vectors that `stored` lacks. If its attribute index is unusable, that
+    /// index begins empty.
+    pub(super) fn restore(
+        stored: &StoredCollection,
+        config: &ImagesConfig,
+        from: Checkpoint,
+    ) -> Result<Self, IndexError> {
+        let (uid, Checkpoint { covered, graphs, mut attributes, .. }) = (stored.uid, from);
         let read_attributes = || {
-            AttributeIndex::restore(&mut checkpoint.attributes).unwrap_or_else(|error| {
+            AttributeIndex::restore(&mut attributes).unwrap_or_else(|error| {
                 tracing::warn!(collection_uid = uid, %error, "building the attribute index again from records");
                 AttributeIndex::default()
             })
         };
-        let (attributes, index) = std::thread::scope(|scope| {
+        let read_graph = |(id, graph)| {
+            let index = LiveIndex::restore(config.index(stored, id)?, graph);
+            Some(index.map(|index| (id, Arc::new(VectorIndex::new(index)))))
+        };
+        let (attributes, vectors) = std::thread::scope(|scope| {
             let attributes = scope.spawn(read_attributes);
-            let index = LiveIndex::restore(config, checkpoint.graph);
-            (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), index)
+            let vectors: Result<BTreeMap<_, _>, _> = graphs.into_iter().filter_map(read_graph).collect();
+            (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), vectors)
         });
-        Ok(Self { uid, index: index?, attributes: RwLock::new(attributes), covered: Mutex::new(checkpoint.covered) })
+        Ok(Self { uid, vectors: vectors?.into(), attributes: attributes.into(), covered: covered.into() })
+    }
+
+    /// The index of a named vector, if it has one.
+    pub(super) fn vector(&self, id: VectorId) -> Option<Arc<VectorIndex>> {
+        self.vectors.read().get(&id).cloned()
+    }
+
+    /// The index of a named vector, or a new one. Only one thread at a time may call this.
+    pub(super) fn vector_or_new(&self, id: VectorId, config: IndexConfig) -> Result<Arc<VectorIndex>, IndexError> {
+        if let Some(known) = self.vector(id) {
+            return Ok(known);
+        }
+        let new = Arc::new(VectorIndex::new(LiveIndex::new(config)?));
+        self.vectors.write().insert(id, new.clone());
+        Ok(new)
+    }
+
+    /// The indexes of all named vectors.
+    pub(super) fn all_vectors(&self) -> Vec<Arc<VectorIndex>> {
+        self.vectors.read().values().cloned().collect()
+    }
+
+    /// Sizes of all vector indexes together.
+    pub(super) fn stats(&self) -> IndexStats {
+        self.all_vectors().iter().map(|vector| vector.index.stats()).fold(IndexStats::default(), |sum, one| {
+            IndexStats {
+                graph: sum.graph + one.graph,
+                unindexed: sum.unindexed + one.unindexed,
+                removed: sum.removed + one.removed,
+                ..sum
+            }
+        })
+    }
+
+    /// Approximate memory of all vector indexes, in bytes.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.all_vectors().iter().map(|vector| vector.memory_bytes() as u64).sum()
+    }
+
+    /// Removes a record, or an embedding with a late key, from all indexes.
+    pub(super) fn remove(&self, key: RecordKey) {
+        // Attributes first: a filtered search that misses a removed record then notices the removal.
+        self.attributes.write().remove(key);
+        self.vectors.read().values().for_each(|vector| vector.remove(key));
     }
 }
 
@@ -102,7 +162,8 @@ pub(super) fn dropped(uid: u64) -> StoredCollection {
 
 /// Size of a collection's embeddings and thumbnails.
 pub(super) fn data_bytes(stored: &StoredCollection) -> u64 {
-    stored.thumbnail_bytes + stored.image_count * u64::from(stored.dimension) * size_of::<f32>() as u64
+    let numbers: u64 = stored.vectors.values().map(|vector| vector.image_count * u64::from(vector.dimension)).sum();
+    stored.thumbnail_bytes + numbers * size_of::<f32>() as u64
 }
 
 /// A collection that is not dropped.
@@ -172,6 +233,16 @@ impl Collections {
         live.map(|stored| digest::from_bytes(&stored.digest)).sum()
     }
 
+    /// The indexes of a collection that is not dropped, or new ones. Its counts and digest follow once its records are
+    /// stored: if that fails, the replica must not seem to have diverged.
+    pub(super) fn live_or_new(&self, uid: u64) -> Arc<Collection> {
+        self.live(uid).unwrap_or_else(|| {
+            let (mut known, stored) = (self.0.write(), StoredCollection { uid, ..StoredCollection::default() });
+            let entry = known.entries.entry(uid).or_insert(Entry { stored, live: None });
+            entry.live.get_or_insert_with(|| Arc::new(Collection::new(uid))).clone()
+        })
+    }
+
     /// Adds a collection that is not dropped.
     pub(super) fn insert(&self, stored: StoredCollection, live: Arc<Collection>) {
         self.0.write().entries.insert(stored.uid, Entry { stored, live: Some(live) });
@@ -187,7 +258,7 @@ impl Collections {
         self.0.write().awaiting_cleanup.remove(&uid);
     }
 
-    /// Updates counts and digests, and frees the indexes of dropped collections.
+    /// Updates counts and digests, and frees the indexes of dropped collections and vectors.
     pub(super) fn update(&self, changed: impl IntoIterator<Item = StoredCollection>) {
         let mut known = self.0.write();
         for stored in changed {
@@ -196,7 +267,9 @@ impl Collections {
                 known.dropped.insert(uid);
                 known.awaiting_cleanup.insert(uid);
             } else {
-                known.entries.insert(uid, Entry { stored, live: before.and_then(|e| e.live) });
+                let live = before.and_then(|e| e.live);
+                live.iter().for_each(|live| live.vectors.write().retain(|id, _| stored.vectors.contains_key(id)));
+                known.entries.insert(uid, Entry { stored, live });
             }
         }
     }

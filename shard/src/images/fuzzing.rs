@@ -7,7 +7,8 @@ use omma_proto::internal::v1::{CheckpointManifest, StoredCollection, StoredOutco
 use prost::Message;
 
 use super::apply::digest;
-use super::persist::records::{embeddings_from, records_from};
+use super::persist::embeddings::embeddings_from;
+use super::persist::records::records_from;
 use super::transfer::snapshot;
 use crate::format::{open_embedding, open_message, open_u64, with_checksum};
 use crate::store::Store;
@@ -25,7 +26,7 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
     if taken.is_ok() {
         for uid in 0..4 {
             records_from(&table, uid, 0).for_each(|record| drop(record.unwrap_or_else(|e| panic!("{e}"))));
-            embeddings_from(&table, uid, 0).for_each(drop);
+            embeddings_from(&table, uid, 1, 0).for_each(drop);
         }
     }
     table.remove_prefix(&[]).unwrap_or_else(|e| panic!("{e}"));

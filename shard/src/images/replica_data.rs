@@ -1,4 +1,4 @@
-//! Everything that a replica has of its images: the table, and an index of each collection. Opens it from disk.
+//! Everything that a replica has of its images: the table, and the indexes of each collection. Opens it from disk.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,8 +11,9 @@ use parking_lot::{Mutex, RwLock};
 use super::apply::digest_history::DigestHistory;
 use super::apply::{create_time, outcomes};
 use super::collection::{Collection, Collections, ImagesConfig};
+use super::persist::embeddings::{embeddings_from, late_keys};
 use super::persist::preload::Preloaded;
-use super::persist::records::{embeddings_from, records_from};
+use super::persist::records::records_from;
 use super::persist::{checkpoint, keys};
 use super::read::record_cache::RecordReader;
 use super::sequence_lock::SequenceLock;
@@ -175,29 +176,36 @@ impl ReplicaData {
     /// Opens a collection from its newest checkpoint, and adds the records that are newer, oldest first. If the
     /// checkpoint is damaged, the indexes begin empty.
     fn open_collection(&self, stored: &StoredCollection, preloaded: &mut Preloaded) -> Result<Collection, StateError> {
-        let (uid, config) = (stored.uid, self.config.index(stored));
-        let preloaded = preloaded.remove(&(self.generation, uid)).filter(|found| *found.index.config() == config);
-        let restore = || match checkpoint::read(&self.checkpoints, uid)? {
-            Some(found) => Ok::<_, StateError>(Collection::restore(uid, config.clone(), found)?),
-            None => Ok(Collection::new(uid, config.clone())?),
+        let (uid, config) = (stored.uid, &self.config);
+        let fits = |found: &Collection| {
+            found.vectors.read().iter().all(|(id, v)| Some(v.index.config()) == config.index(stored, *id).as_ref())
         };
-        let mut collection = match preloaded.map_or_else(restore, Ok) {
+        let restore = || match checkpoint::read(&self.checkpoints, uid)? {
+            Some(found) => Ok::<_, StateError>(Collection::restore(stored, config, found)?),
+            None => Ok(Collection::new(uid)),
+        };
+        let mut collection = match preloaded.remove(&(self.generation, uid)).filter(fits).map_or_else(restore, Ok) {
             Ok(restored) => restored,
             Err(error) => {
                 tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: building the graph again from records");
                 checkpoint::remove(&self.checkpoints, uid)?;
-                Collection::new(uid, config)?
+                Collection::new(uid)
             }
         };
         for entry in self.table.prefix(&keys::tombstones(uid)) {
-            let key = keys::trailing_key(&entry?.0)?;
-            collection.index.remove(key);
-            collection.attributes.get_mut().remove(key);
+            collection.remove(keys::trailing_key(&entry?.0)?);
         }
-        for entry in embeddings_from(&self.table, uid, collection.covered.get_mut().watermark + 1) {
-            let (key, embedding) = entry?;
-            collection.index.insert(key, embedding);
-            REPLAYED_IMAGES.inc();
+        for (id, config) in stored.vectors.keys().filter_map(|id| Some((*id, config.index(stored, *id)?))) {
+            let vector = collection.vector_or_new(id, config)?;
+            for entry in late_keys(&self.table, uid, id) {
+                let (record, key) = entry?;
+                vector.note_late_key(record, key);
+            }
+            for entry in embeddings_from(&self.table, uid, id, vector.index.stats().watermark + 1) {
+                let (key, embedding) = entry?;
+                vector.index.insert(key, embedding);
+                REPLAYED_IMAGES.inc();
+            }
         }
         let attributes = collection.attributes.get_mut();
         for entry in records_from(&self.table, uid, attributes.last_key().map_or(0, |last| last + 1)) {

@@ -132,7 +132,7 @@ impl ImageState {
         let live = data.collections.all_live();
         stats.checkpoint = live.iter().map(|c| keys::index_of(c.covered.lock().watermark)).min().unwrap_or(0);
         for collection in live {
-            let index = collection.index.stats();
+            let index = collection.stats();
             stats.graph += index.graph as u64;
             stats.unindexed += index.unindexed as u64;
             stats.tombstones += index.removed as u64;
@@ -149,12 +149,18 @@ impl ImageState {
 
     /// Approximate memory of all indexes, in bytes.
     pub fn index_memory_bytes(&self) -> u64 {
-        self.data().collections.all_live().iter().map(|c| c.index.memory_bytes() as u64).sum()
+        self.data().collections.all_live().iter().map(|c| c.memory_bytes()).sum()
     }
 
-    /// Images of a collection that are not in its graph yet.
+    /// Most images of a collection that one of its graphs does not have yet.
     pub fn unindexed(&self, uid: u64) -> usize {
-        self.data().collections.live(uid).map_or(0, |c| c.index.unindexed())
+        let vectors = self.data().collections.live(uid).map(|c| c.all_vectors()).unwrap_or_default();
+        vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
+    }
+
+    /// A collection's named vectors and counts; `None` if this group's log has never named it.
+    pub fn collection(&self, uid: u64) -> Option<StoredCollection> {
+        self.data().collections.stored(uid)
     }
 }
 

@@ -10,6 +10,7 @@ mod retries;
 mod simulation;
 mod slots_simulation;
 mod snapshots;
+mod vectors;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,12 +27,14 @@ use super::apply::command::{decode_outcome, encode};
 use super::replica_data::ReplicaData;
 use super::{ImageFields, ImageQuery, ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
+use crate::images::VectorTerm;
+use crate::images::command::one_vector;
 use crate::store::Store;
 use omma_index::{Quantization, dot};
 
 pub(super) const DIMENSION: usize = 16;
 pub(super) const UID: u64 = 7;
-pub(super) const WITH_EMBEDDING: ImageFields = ImageFields { embedding: true, thumbnail: false };
+pub(super) const WITH_EMBEDDING: ImageFields = ImageFields { embedding: true, thumbnail: false, names: &[] };
 
 pub(super) fn seed() -> u64 {
     let seed = std::env::var("OMMA_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
@@ -66,7 +69,8 @@ impl ImageState {
         filter: Option<&Filter>,
         attributes: bool,
     ) -> Result<Vec<GroupHit>, StateError> {
-        self.search_in(uid, &ImageQuery { embedding, k, accuracy: 1.0, filter, slots: None, attributes })
+        let vectors = VectorTerm::alone(1, embedding);
+        self.search_in(uid, &ImageQuery { vectors: &vectors, k, accuracy: 1.0, filter, slots: None, attributes })
     }
 }
 
@@ -84,12 +88,12 @@ fn thumbnail_bytes(embedding: &[f32]) -> usize {
 pub(super) fn put(items: &[(String, Vec<f32>)]) -> Command {
     let record = |(id, v): &(String, Vec<f32>)| PutRecord {
         id: id.clone(),
-        embedding: omma_common::vector::to_bytes(v),
+        embeddings: [(1, omma_common::vector::to_bytes(v))].into(),
         thumbnail: vec![1; thumbnail_bytes(v)].into(),
         ..PutRecord::default()
     };
     let records = items.iter().map(record).collect();
-    Command::Put(PutRecords { dimension: DIMENSION as u32, records, ..PutRecords::default() })
+    Command::Put(PutRecords { vectors: one_vector(DIMENSION as u32), records, ..PutRecords::default() })
 }
 
 pub(super) fn apply(state: &ImageState, index: u64, command: Command) -> ImageOutcome {

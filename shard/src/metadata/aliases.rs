@@ -8,7 +8,7 @@ use omma_common::limits::MAX_ALIASES;
 use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRefusal, SetAlias};
 use omma_proto::v1::{Alias, Collection};
 
-use super::state::{Applied, live_collection, position};
+use super::state::{Applied, done, live_collection, position};
 
 fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
     metadata.aliases.binary_search_by(|alias| alias.name.as_str().cmp(name))
@@ -30,7 +30,7 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
     }
     let named = live_collection(metadata, &collection)?.clone();
     match alias_position(metadata, &name) {
-        Ok(at) if metadata.aliases[at].collection == collection => return Ok((named, false)),
+        Ok(at) if metadata.aliases[at].collection == collection => return done(named, false),
         Ok(at) if metadata.aliases[at].collection == previous_collection => {
             metadata.aliases[at].collection = collection;
         }
@@ -42,7 +42,7 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
         }
         _ => return Err(MetadataRefusal::StaleEpoch),
     }
-    Ok((named, true))
+    done(named, true)
 }
 
 pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> Applied {
@@ -51,7 +51,7 @@ pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> Applied {
         return Err(MetadataRefusal::StaleEpoch);
     }
     metadata.aliases.remove(at);
-    Ok((Collection::default(), true))
+    done(Collection::default(), true)
 }
 
 #[cfg(test)]
@@ -74,7 +74,8 @@ mod tests {
 
     fn create(name: &str) -> Command {
         let vector_space = Some(VectorSpace { id: "s".into(), dimension: 4 });
-        Command::CreateCollection(CreateCollection { name: name.into(), vector_space, ..Default::default() })
+        let vectors = vec![omma_proto::v1::NewVector { name: "v".into(), vector_space, ..Default::default() }];
+        Command::CreateCollection(CreateCollection { name: name.into(), vectors, ..Default::default() })
     }
 
     fn set(name: &str, collection: &str, previous_collection: &str) -> Command {
@@ -87,7 +88,7 @@ mod tests {
     }
 
     fn drop_collection(name: &str) -> Command {
-        Command::MarkCollectionDeleting(MarkCollectionDeleting { name: name.into() })
+        Command::MarkCollectionDeleting(MarkCollectionDeleting { name: name.into(), time: None })
     }
 
     #[test]

@@ -11,9 +11,9 @@ use crate::group::state_machine::StateError;
 
 /// The lowest level that this version knows. Versions that know only lower ones read the log differently, and must never be
 /// in one cluster with this one.
-pub(crate) const OLDEST: u32 = 5;
+pub(crate) const OLDEST: u32 = 6;
 /// The highest level that this version knows. No command depends on the level yet.
-pub(crate) const NEWEST: u32 = 5;
+pub(crate) const NEWEST: u32 = 6;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {

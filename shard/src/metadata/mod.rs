@@ -1,4 +1,4 @@
-//! The metadata group, which replicates collections, nodes and the cluster map; and the planner, which decides which nodes
+//! The metadata group, which replicates collections, models, jobs, nodes and the cluster map; and the planner, which decides which nodes
 //! get replicas.
 
 mod aliases;
@@ -6,12 +6,15 @@ pub(crate) mod feature_level;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub(crate) mod groups;
+pub(crate) mod jobs;
+mod models;
 mod moves;
 mod nodes;
 pub(crate) mod planner;
 mod requests;
 mod state;
 mod state_machine;
+mod vectors;
 
 pub(crate) use nodes::is_placed_on;
 pub use state_machine::MetadataStateMachine;

@@ -7,40 +7,35 @@ use std::collections::BTreeMap;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity};
-use omma_proto::v1::Collection;
 
-/// A request that was executed before.
-pub(super) struct Repeated {
-    pub(super) first: RememberedRequest,
-    /// Whether the command has added the counts of a deletion to what is remembered.
-    pub(super) changed: bool,
-}
+use super::state::Effect;
 
 fn identity(remembered: &RememberedRequest) -> Option<&RequestIdentity> {
     remembered.command.as_ref()?.request.as_ref()
 }
 
-/// Handles a command whose request id is known; `None` if it is new.
-pub(super) fn repeat(metadata: &mut Metadata, command: &MetadataCommand) -> Option<Result<Repeated, MetadataRefusal>> {
+/// What is remembered of a command whose request id is known; `None` if it is new.
+pub(super) fn repeat(
+    metadata: &Metadata,
+    command: &MetadataCommand,
+) -> Option<Result<RememberedRequest, MetadataRefusal>> {
     let request = command.request.as_ref()?;
     let has_id = |other: &RequestIdentity| other.caller == request.caller && other.request_id == request.request_id;
-    let first = metadata.requests.iter_mut().find(|first| identity(first).is_some_and(has_id))?;
-    if identity(first) != Some(request) {
-        return Some(Err(MetadataRefusal::RequestIdReused));
-    }
-    let changed = matches!(&command.command, Some(Command::RememberRequest(note)) if note.deleted_count.is_some());
-    if changed {
-        first.command = Some(command.clone());
-    }
-    Some(Ok(Repeated { first: first.clone(), changed }))
+    let first = metadata.requests.iter().find(|first| identity(first).is_some_and(has_id))?;
+    Some(if identity(first) == Some(request) { Ok(first.clone()) } else { Err(MetadataRefusal::RequestIdReused) })
 }
 
 /// Remembers a command that was executed, if it is a client's request. Returns whether it is.
-pub(super) fn remember(metadata: &mut Metadata, command: MetadataCommand, collection: &Collection) -> bool {
+pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, effect: &Effect) -> bool {
     if command.request.is_none() {
         return false;
     }
-    metadata.requests.push(RememberedRequest { command: Some(command), collection: Some(collection.clone()) });
+    // Filters may be large.
+    if let Some(Command::StartDeletion(start)) = &mut command.command {
+        start.filter = None;
+    }
+    let (collection, job_id) = (Some(effect.collection.clone()), effect.job_id);
+    metadata.requests.push(RememberedRequest { command: Some(command), collection, job_id });
     if metadata.requests.len() > MAX_REMEMBERED_REQUESTS {
         forget_one(&mut metadata.requests);
     }
@@ -119,9 +114,15 @@ mod tests {
         for i in 0..=MAX_COLLECTIONS.max(MAX_ALIASES) {
             let name = longest("c", i, MAX_COLLECTION_NAME_BYTES);
             let request_id = longest("r", i, MAX_REQUEST_ID_BYTES);
+            let vector_space = Some(VectorSpace { id: request_id.clone(), dimension: MAX_DIMENSION });
+            let vector = |n| omma_proto::v1::NewVector {
+                name: longest("v", n, MAX_COLLECTION_NAME_BYTES),
+                vector_space: vector_space.clone(),
+                ..Default::default()
+            };
             let create = CreateCollection {
                 name: name.clone(),
-                vector_space: Some(VectorSpace { id: request_id.clone(), dimension: MAX_DIMENSION }),
+                vectors: (0..MAX_VECTORS).map(vector).collect(),
                 create_time: Some(std::time::SystemTime::now().into()),
                 request_id: request_id.clone(),
                 quantization: 3,

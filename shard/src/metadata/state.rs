@@ -1,43 +1,45 @@
 //! Applies metadata commands. Pure.
 
 use omma_common::ids::{check_collection_name, check_request_id};
-use omma_common::limits::{MAX_COLLECTIONS, MAX_DIMENSION};
+use omma_common::limits::MAX_COLLECTIONS;
+use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    CollectionEntry, CreateCollection, FormCluster, Metadata, MetadataCommand, MetadataOutcome, MetadataRefusal,
-    RemoveCollection, UpdateCollection,
+    CollectionEntry, CreateCollection, FormCluster, MarkCollectionDeleting, Metadata, MetadataCommand, MetadataOutcome,
+    MetadataRefusal, RemoveCollection, UpdateCollection,
 };
-use omma_proto::v1::{Collection, VectorSpace};
+use omma_proto::v1::{Collection, JobState, Model, VectorState};
 
-use super::feature_level;
-use super::requests::{self, Repeated};
-use super::{aliases, groups, moves, nodes};
+use super::{aliases, feature_level, groups, jobs, models, moves, nodes, requests, vectors};
 
 /// Applies the command at log `index`.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
     let (result, first_command) = match requests::repeat(metadata, &command) {
-        Some(Ok(Repeated { first, changed })) => (Ok((first.collection.unwrap_or_default(), changed)), first.command),
+        Some(Ok(first)) => (
+            Ok(Effect { collection: first.collection.unwrap_or_default(), job_id: first.job_id, changed: false }),
+            first.command,
+        ),
         Some(Err(refusal)) => (Err(refusal), None),
         None => {
             let result = execute(metadata, command.command.clone());
-            let remember = |(collection, changed)| {
-                let remembered = requests::remember(metadata, command, &collection);
-                (collection, changed || remembered)
+            let remember = |effect: Effect| Effect {
+                changed: requests::remember(metadata, command, &effect) || effect.changed,
+                ..effect
             };
             (result.map(remember), None)
         }
     };
-    let outcome = match result {
-        Ok((collection, changed)) => {
+    let (outcome, job_id) = match result {
+        Ok(Effect { collection, job_id, changed }) => {
             if changed {
                 metadata.version = index;
             }
-            Outcome::Done(collection)
+            (Outcome::Done(collection), job_id)
         }
-        Err(refusal) => Outcome::Refusal(refusal as i32),
+        Err(refusal) => (Outcome::Refusal(refusal as i32), 0),
     };
-    MetadataOutcome { outcome: Some(outcome), version: metadata.version, first_command }
+    MetadataOutcome { outcome: Some(outcome), version: metadata.version, first_command, job_id }
 }
 
 fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
@@ -46,7 +48,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(_) if metadata.cluster_id.is_empty() => Err(MetadataRefusal::NoCluster),
         Some(Command::PutNode(put)) => without_collection(nodes::put(metadata, put)),
         Some(Command::CreateCollection(create)) => create_collection(metadata, create),
-        Some(Command::MarkCollectionDeleting(mark)) => mark_deleting(metadata, &mark.name),
+        Some(Command::MarkCollectionDeleting(mark)) => mark_deleting(metadata, &mark),
         Some(Command::RemoveCollection(remove)) => remove_collection(metadata, &remove),
         Some(Command::SetNodeState(set)) => without_collection(nodes::set_state(metadata, &set)),
         Some(Command::RemoveNode(remove)) => without_collection(nodes::remove(metadata, remove.node_id)),
@@ -70,18 +72,38 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => update_collection(metadata, update),
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
+        Some(Command::PutModel(model)) => without_collection(models::put(metadata, model)),
+        Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),
+        Some(Command::AddVector(add)) => vectors::add(metadata, add),
+        Some(Command::DropVector(drop)) => vectors::drop(metadata, &drop),
+        Some(Command::StartDeletion(start)) => jobs::start_deletion(metadata, start),
+        Some(Command::SetJobState(set)) => without_collection(jobs::set_state(metadata, &set)),
+        Some(Command::ReportJob(report)) => without_collection(jobs::report(metadata, report)),
         None => Err(MetadataRefusal::Invalid),
     }
 }
 
-/// The command's collection, and whether anything changed.
-pub(super) type Applied = Result<(Collection, bool), MetadataRefusal>;
+/// What a command has done.
+pub(super) struct Effect {
+    /// The collection that it concerns, if any.
+    pub(super) collection: Collection,
+    /// The job that it has started or found; 0: none.
+    pub(super) job_id: u64,
+    pub(super) changed: bool,
+}
+
+pub(super) type Applied = Result<Effect, MetadataRefusal>;
+
+/// The result of a command that starts no job.
+pub(super) fn done(collection: Collection, changed: bool) -> Applied {
+    Ok(Effect { collection, job_id: 0, changed })
+}
 
 /// Whether a command without a collection changed anything.
 pub(super) type Changed = Result<bool, MetadataRefusal>;
 
 fn without_collection(changed: Changed) -> Applied {
-    changed.map(|changed| (Collection::default(), changed))
+    done(Collection::default(), changed?)
 }
 
 fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> Changed {
@@ -95,6 +117,8 @@ fn form_cluster(metadata: &mut Metadata, form: FormCluster) -> Changed {
     metadata.nodes = form.nodes;
     metadata.nodes.sort_by_key(|n| n.node_id);
     metadata.groups = form.groups;
+    let default_model = |space| Model { name: form.default_model, vector_space: Some(space), files: Vec::new() };
+    metadata.models.extend(form.encoder_space.clone().map(default_model));
     metadata.encoder_space = form.encoder_space;
     metadata.epoch = 1;
     metadata.next_collection_uid = 1;
@@ -110,34 +134,36 @@ fn name_of(entry: &CollectionEntry) -> &str {
     entry.collection.as_ref().map_or("", |c| &c.name)
 }
 
+/// The entry of a collection that is not being deleted.
+pub(super) fn live_entry<'a>(
+    metadata: &'a mut Metadata,
+    name: &str,
+) -> Result<&'a mut CollectionEntry, MetadataRefusal> {
+    let at = position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
+    Some(&mut metadata.collections[at]).filter(|entry| !entry.deleting).ok_or(MetadataRefusal::CollectionDeleting)
+}
+
 /// A collection that is not being deleted.
 pub(super) fn live_collection<'a>(
     metadata: &'a mut Metadata,
     name: &str,
 ) -> Result<&'a mut Collection, MetadataRefusal> {
-    let at = position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
-    let entry = &mut metadata.collections[at];
-    match &mut entry.collection {
-        _ if entry.deleting => Err(MetadataRefusal::CollectionDeleting),
-        Some(collection) => Ok(collection),
-        None => Err(MetadataRefusal::CollectionNotFound),
-    }
+    live_entry(metadata, name)?.collection.as_mut().ok_or(MetadataRefusal::CollectionNotFound)
 }
 
 fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Applied {
-    let valid_space = |s: &VectorSpace| !s.id.is_empty() && (1..=MAX_DIMENSION).contains(&s.dimension);
-    let space = create.vector_space.filter(valid_space).ok_or(MetadataRefusal::Invalid)?;
+    let default_vector = create.vectors.first().ok_or(MetadataRefusal::Invalid)?.name.clone();
     if check_collection_name(&create.name).is_err() || check_request_id(&create.request_id).is_err() {
         return Err(MetadataRefusal::Invalid);
     }
     let at = match position(metadata, &create.name) {
         Err(at) => at,
         Ok(at) => {
-            let CollectionEntry { collection, deleting, request_id } = &metadata.collections[at];
+            let CollectionEntry { collection, deleting, request_id, .. } = &metadata.collections[at];
             return match collection {
                 _ if *deleting => Err(MetadataRefusal::CollectionDeleting),
                 // The same request has created it.
-                Some(found) if !request_id.is_empty() && *request_id == create.request_id => Ok((found.clone(), false)),
+                Some(found) if !request_id.is_empty() && *request_id == create.request_id => done(found.clone(), false),
                 _ => Err(MetadataRefusal::CollectionExists),
             };
         }
@@ -149,7 +175,6 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
     let collection = Collection {
         name: create.name,
         uid: metadata.next_collection_uid,
-        vector_space: Some(space),
         create_time: create.create_time,
         quantization: create.quantization,
         without_thumbnails: create.without_thumbnails,
@@ -158,16 +183,31 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
         // The coordinator adds counts and digest when it answers.
         ..Collection::default()
     };
+    let mut entry =
+        CollectionEntry { collection: Some(collection), request_id: create.request_id, ..Default::default() };
+    for new in create.vectors {
+        vectors::insert(&mut entry, &metadata.models, new, VectorState::Ready)?;
+    }
+    let collection = entry.collection.get_or_insert_default();
+    vectors::set_default(collection, &default_vector)?;
+    let collection = collection.clone();
+    let followed: Vec<_> = collection.vectors.iter().filter(|vector| vector.background).collect();
+    // Checked first, because a refused command must change nothing.
+    jobs::check_room(metadata, followed.len())?;
+    for vector in followed {
+        jobs::start(metadata, &collection, Work::FillVector(vector.id), create.create_time)?;
+    }
     metadata.next_collection_uid += 1;
-    let entry =
-        CollectionEntry { collection: Some(collection.clone()), deleting: false, request_id: create.request_id };
     metadata.collections.insert(at, entry);
-    Ok((collection, true))
+    done(collection, true)
 }
 
 fn update_collection(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
     let collection = live_collection(metadata, &update.name)?;
     let before = collection.clone();
+    if let Some(name) = update.default_vector {
+        vectors::set_default(collection, &name)?;
+    }
     if let Some(attribute) = update.expiry_attribute {
         collection.expiry_attribute = attribute;
     }
@@ -175,10 +215,11 @@ fn update_collection(metadata: &mut Metadata, update: UpdateCollection) -> Appli
         collection.picture_url = url;
     }
     let changed = *collection != before;
-    Ok((collection.clone(), changed))
+    done(collection.clone(), changed)
 }
 
-fn mark_deleting(metadata: &mut Metadata, name: &str) -> Applied {
+fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleting) -> Applied {
+    let name = mark.name.as_str();
     aliases::check_free(metadata, name)?;
     if metadata.aliases.iter().any(|alias| alias.collection == name) {
         return Err(MetadataRefusal::HasAlias);
@@ -186,7 +227,9 @@ fn mark_deleting(metadata: &mut Metadata, name: &str) -> Applied {
     let at = position(metadata, name).map_err(|_| MetadataRefusal::CollectionNotFound)?;
     let entry = &mut metadata.collections[at];
     let changed = !std::mem::replace(&mut entry.deleting, true);
-    Ok((entry.collection.clone().unwrap_or_default(), changed))
+    let collection = entry.collection.clone().unwrap_or_default();
+    jobs::end_all(metadata, |job| job.collection_uid == collection.uid, JobState::Cancelled, mark.time);
+    done(collection, changed)
 }
 
 /// Removes a collection once no group has images of it. Groups that are added later take their slots from groups that have
@@ -196,157 +239,17 @@ fn remove_collection(metadata: &mut Metadata, remove: &RemoveCollection) -> Appl
     let is_it = |e: &CollectionEntry| e.deleting && e.collection.as_ref().is_some_and(|c| c.uid == uid);
     match metadata.collections.iter().position(is_it) {
         Some(_) if metadata.groups.iter().any(|g| g.group_id > last) => Err(MetadataRefusal::StaleEpoch),
-        Some(at) => Ok((metadata.collections.remove(at).collection.unwrap_or_default(), true)),
+        Some(at) => {
+            let collection = metadata.collections.remove(at).collection.unwrap_or_default();
+            // A collection that gets the same name, perhaps with other readers, must not show them.
+            metadata.jobs.retain(|job| job.collection_uid != uid);
+            collection.vectors.iter().for_each(|vector| models::release(metadata, &vector.model));
+            done(collection, true)
+        }
         // Another deletion has already removed it.
-        None => Ok((Collection::default(), false)),
+        None => done(Collection::default(), false),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use omma_proto::internal::v1::{Group, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel};
-
-    fn node(node_id: u64, address: &str) -> Node {
-        Node { node_id, address: address.into(), ..Node::default() }
-    }
-
-    fn formed() -> Metadata {
-        let mut metadata = Metadata::default();
-        let form = FormCluster {
-            cluster_id: "c".into(),
-            nodes: vec![node(2, "b"), node(1, "a")],
-            groups: vec![Group { group_id: 1, ..Group::default() }],
-            encoder_space: None,
-            feature_level: 0,
-        };
-        let outcome = run(&mut metadata, 1, Command::FormCluster(form.clone()));
-        assert!(matches!(outcome, Outcome::Done(_)));
-        assert_eq!(run(&mut metadata, 2, Command::FormCluster(form)), refusal(MetadataRefusal::ClusterExists));
-        metadata
-    }
-
-    fn run(metadata: &mut Metadata, index: u64, command: Command) -> Outcome {
-        apply(metadata, index, MetadataCommand { command: Some(command), request: None }).outcome.unwrap()
-    }
-
-    fn refusal(why: MetadataRefusal) -> Outcome {
-        Outcome::Refusal(why as i32)
-    }
-
-    fn create(name: &str, request_id: &str) -> Command {
-        Command::CreateCollection(CreateCollection {
-            name: name.into(),
-            vector_space: Some(VectorSpace { id: "s".into(), dimension: 4 }),
-            create_time: None,
-            request_id: request_id.into(),
-            ..CreateCollection::default()
-        })
-    }
-
-    fn uid(outcome: Outcome) -> u64 {
-        match outcome {
-            Outcome::Done(collection) => collection.uid,
-            Outcome::Refusal(why) => panic!("refused: {why}"),
-        }
-    }
-
-    #[test]
-    fn names_are_taken_once_and_uids_never_again() {
-        let mut m = formed();
-        assert_eq!(uid(run(&mut m, 2, create("b", "r1"))), 1);
-        assert_eq!(uid(run(&mut m, 3, create("a", ""))), 2);
-        assert_eq!(uid(run(&mut m, 4, create("b", "r1"))), 1, "a retry");
-        assert_eq!(run(&mut m, 5, create("b", "r2")), refusal(MetadataRefusal::CollectionExists));
-        assert_eq!(run(&mut m, 5, create("a", "")), refusal(MetadataRefusal::CollectionExists));
-        assert_eq!(m.collections.iter().map(name_of).collect::<Vec<_>>(), ["a", "b"]);
-
-        let mark = || Command::MarkCollectionDeleting(MarkCollectionDeleting { name: "b".into() });
-        assert_eq!((uid(run(&mut m, 6, mark())), uid(run(&mut m, 7, mark()))), (1, 1));
-        assert_eq!(run(&mut m, 8, create("b", "r1")), refusal(MetadataRefusal::CollectionDeleting));
-        let remove = |collection_uid| RemoveCollection { collection_uid, last_group_id: 1 };
-        run(&mut m, 9, Command::RemoveCollection(remove(1)));
-        run(&mut m, 9, Command::RemoveCollection(remove(2)));
-        assert_eq!(m.collections.len(), 1, "only what is marked is removed");
-        assert_eq!(uid(run(&mut m, 10, create("b", "r3"))), 3);
-    }
-
-    #[test]
-    fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
-        let mut m = formed();
-        run(&mut m, 2, create("a", ""));
-        run(&mut m, 3, Command::MarkCollectionDeleting(MarkCollectionDeleting { name: "a".into() }));
-        // Added after the other groups dropped the collection.
-        m.groups.push(Group { group_id: 2, ..Group::default() });
-        let remove = |last_group_id| Command::RemoveCollection(RemoveCollection { collection_uid: 1, last_group_id });
-        assert_eq!(run(&mut m, 5, remove(1)), refusal(MetadataRefusal::StaleEpoch));
-        assert_eq!(m.collections.len(), 1);
-        assert_eq!(uid(run(&mut m, 7, remove(2))), 1);
-        assert!(m.collections.is_empty());
-        assert_eq!(uid(run(&mut m, 8, remove(1))), 0, "again, late");
-    }
-
-    #[test]
-    fn the_feature_level_is_never_lowered() {
-        let mut m = formed();
-        for (index, feature_level) in [(4, 1), (6, 0)] {
-            run(&mut m, index, Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level }));
-            assert_eq!((m.feature_level, m.version), (1, 4));
-        }
-    }
-
-    #[test]
-    fn an_update_changes_one_collection_once() {
-        let mut m = formed();
-        let expiring = |name: &str| match create(name, "") {
-            Command::CreateCollection(create) => {
-                Command::CreateCollection(CreateCollection { expiry_attribute: "until".into(), ..create })
-            }
-            other => other,
-        };
-        let update = || {
-            Command::UpdateCollection(UpdateCollection {
-                name: "a".into(),
-                expiry_attribute: Some("end".into()),
-                picture_url: None,
-            })
-        };
-        run(&mut m, 2, expiring("a"));
-        run(&mut m, 5, expiring("b"));
-        let attributes = |m: &Metadata| {
-            m.collections.iter().map(|e| e.collection.clone().unwrap().expiry_attribute).collect::<Vec<_>>()
-        };
-        run(&mut m, 6, update());
-        run(&mut m, 7, update());
-        assert_eq!((attributes(&m), m.version), (vec!["end".into(), "until".into()], 6));
-    }
-
-    #[test]
-    fn the_version_grows_with_changes_only() {
-        let mut m = formed();
-        run(&mut m, 5, create("a", "r"));
-        assert_eq!(m.version, 5);
-        run(&mut m, 6, create("a", "r"));
-        run(&mut m, 7, Command::PutNode(PutNode { node: Some(node(1, "a")) }));
-        assert_eq!((m.version, m.epoch), (5, 1));
-        run(&mut m, 8, Command::PutNode(PutNode { node: Some(node(1, "moved")) }));
-        run(&mut m, 9, Command::PutNode(PutNode { node: Some(node(3, "c")) }));
-        assert_eq!((m.version, m.epoch, m.nodes.len()), (9, 3, 3));
-    }
-
-    #[test]
-    fn nothing_happens_before_there_is_a_cluster() {
-        let mut m = Metadata::default();
-        assert_eq!(run(&mut m, 1, create("a", "")), refusal(MetadataRefusal::NoCluster));
-        assert_eq!(m, Metadata::default());
-    }
-
-    #[test]
-    fn invalid_commands_are_refused() {
-        let mut m = formed();
-        assert_eq!(run(&mut m, 2, create("Not Valid", "")), refusal(MetadataRefusal::Invalid));
-        let no_space = CreateCollection { name: "a".into(), ..CreateCollection::default() };
-        assert_eq!(run(&mut m, 3, Command::CreateCollection(no_space)), refusal(MetadataRefusal::Invalid));
-        assert_eq!(run(&mut m, 4, Command::PutNode(PutNode { node: None })), refusal(MetadataRefusal::Invalid));
-    }
-}
+mod tests;

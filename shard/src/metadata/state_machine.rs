@@ -134,6 +134,7 @@ mod tests {
             groups: vec![Group { group_id: 1, ..Group::default() }],
             encoder_space: None,
             feature_level: 0,
+            default_model: "m".into(),
         };
         let apply = |index, command| {
             let command = Some(MetadataCommand { command: Some(command), request: None }.encode_to_vec().into());

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::NodeError;
 
 /// Format of everything in a data folder.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 
 #[derive(Serialize, Deserialize)]
 struct Stored {

@@ -4,8 +4,10 @@ mod bootstrap;
 mod cleanup;
 mod compare;
 mod describe;
+mod encoders;
 mod expiry;
 mod identity;
+mod jobs;
 mod local_replicas;
 mod observe;
 pub(crate) mod peers;
@@ -19,6 +21,7 @@ mod replica_safety;
 mod retry_window;
 mod slots;
 mod stores;
+mod vectors;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -34,6 +37,7 @@ use parking_lot::{Mutex, RwLock};
 use tower::BoxError;
 
 use compare::Comparisons;
+use encoders::Encoders;
 use identity::Identity;
 use local_replicas::LocalReplicas;
 use recall::RecallSampler;
@@ -44,6 +48,7 @@ use crate::group::state_machine::StateError;
 use crate::group::{AddressBook, GroupError, GroupHost, Replica};
 use crate::images::{ImageState, Preloads};
 use crate::metadata::MetadataStateMachine;
+use crate::models::{Loader, ModelFiles, Models};
 pub(crate) use crate::runtime::blocking;
 use crate::runtime::cores;
 use crate::store::{Store, StoreError};
@@ -132,6 +137,7 @@ pub(crate) struct Node {
     pub(crate) node_id: NodeId,
     pub(crate) started: Instant,
     pub(crate) encoder: Encoder,
+    pub(crate) models: Models,
     pub(crate) host: Arc<GroupHost>,
     pub(crate) metadata: MetadataStateMachine,
     pub(crate) metadata_replica: Replica,
@@ -145,6 +151,7 @@ pub(crate) struct Node {
     pub(crate) recall: RecallSampler,
     /// Why the last attempt to form or join a cluster failed.
     join_obstacle: Mutex<Option<String>>,
+    encoders: Encoders,
     comparisons: Mutex<Comparisons>,
     /// Whether each node last reported a nearly full disk.
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
@@ -167,9 +174,21 @@ impl Node {
         let opened = stores::open(&config, &addresses, &dialer, identity);
         let ((identity, stores, metadata_replica, preloads), encoder) = tokio::try_join!(opened, encoder)?;
         let Stores { host, store, local_replicas, metadata } = stores;
+        let (folder, disk_space) = (config.flags.data_dir.join("models"), config.disk_space.clone());
+        let models = Models::new(Loader {
+            encoder: encoder.clone(),
+            files: Arc::new(blocking(move || ModelFiles::open(&folder, disk_space)).await),
+            metadata: metadata.clone(),
+            dialer: dialer.clone(),
+            node_id: identity.node_id,
+            address: config.advertise.clone(),
+            memory_limit_mib: config.flags.memory_limit_mib,
+            memory: Mutex::default(),
+        });
         Ok(Arc::new(Self {
             node_id: identity.node_id,
             started: Instant::now(),
+            models,
             encoder,
             host,
             metadata,
@@ -180,6 +199,7 @@ impl Node {
             response_memory: FairQuota::new(config.answer_bytes),
             recall: RecallSampler::new(config.flags.recall_sample),
             join_obstacle: Mutex::default(),
+            encoders: Encoders::default(),
             comparisons: Mutex::default(),
             disk_nearly_full: Mutex::default(),
             store,
@@ -215,12 +235,15 @@ impl Node {
         tokio::join!(
             bootstrap::keep_registered(&self),
             reconcile::follow(&self),
+            self.models.follow(),
             cleanup::finish_deletions(&self),
             expiry::delete_expired(&self),
             retry_window::forget_old_outcomes(&self),
             compare::compare_replicas(&self),
             placement::drive(&self),
             slots::drive(&self),
+            jobs::drive(&self),
+            vectors::remove_dropped(&self),
         );
     }
 

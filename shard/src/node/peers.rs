@@ -42,6 +42,7 @@ calls! {
     MetadataServiceClient::get_metadata(GetMetadataRequest) -> GetMetadataResponse, CALL_TIMEOUT;
     // The metadata leader may call this node back to identify it.
     MetadataServiceClient::join(JoinRequest) -> JoinResponse, CALL_TIMEOUT * 2;
+    MetadataServiceClient::propose_metadata(ProposeMetadataRequest) -> ProposeMetadataResponse, CALL_TIMEOUT;
     ShardServiceClient::drop_collection(DropCollectionRequest) -> DropCollectionResponse, CALL_TIMEOUT;
     ShardServiceClient::get_digests(GetDigestsRequest) -> GetDigestsResponse, CALL_TIMEOUT;
     PlacementServiceClient::observe_node(ObserveNodeRequest) -> ObserveNodeResponse, CALL_TIMEOUT;

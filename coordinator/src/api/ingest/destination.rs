@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use omma_common::error::ApiError;
+use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::RememberRequest;
 use omma_proto::v1 as pb;
 use tokio::sync::OnceCell;
@@ -72,23 +72,26 @@ impl Destination {
         // Request ids of images only need to be unique for each name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
         let stream = identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
-        let first = note(context, &stream, RememberRequest { collection_uid, ..Default::default() }).await?;
+        let first = note(context, &stream, RememberRequest { collection_uid }).await?;
         self.uid.store(first.map_or(collection_uid, |first| first.collection_uid), Ordering::SeqCst);
         self.confirm();
         Ok(())
     }
 
-    /// As [`Context::recreated_collection`], as long as the stream has written nothing.
-    pub(super) async fn recreated_collection(
+    /// As [`Context::changed_collection`], as long as the stream has written nothing.
+    pub(super) async fn changed_collection(
         &self,
         context: &Context,
         old: &Collection,
         error: ApiError,
     ) -> Result<Arc<Collection>, ApiError> {
-        if self.is_confirmed.load(Ordering::SeqCst) && self.uid.load(Ordering::SeqCst) == old.entry.uid {
+        if error.reason == Reason::CollectionNotFound
+            && self.is_confirmed.load(Ordering::SeqCst)
+            && self.uid.load(Ordering::SeqCst) == old.entry.uid
+        {
             return Err(error);
         }
-        let new = context.recreated_collection(Scope::CollectionOrAlias(&self.name), old, error).await?;
+        let new = context.changed_collection(Scope::CollectionOrAlias(&self.name), old, error).await?;
         self.replace(context, old.entry.uid, new).await
     }
 

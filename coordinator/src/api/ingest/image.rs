@@ -9,7 +9,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::new_image::Content;
 use prost::Message;
 use tokio::sync::oneshot;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::super::request_id::WriteId;
 use super::super::{put, validate};
@@ -23,13 +23,16 @@ use crate::error::with_field_path;
 
 /// The error that ends the stream, if an image was refused because its collection does not exist.
 pub(super) fn missing_collection(error: &RpcStatus, collection: &str) -> Option<ApiError> {
-    (error.code == Code::NotFound as i32).then(|| unknown_collection(collection))
+    (reason(error) == Some(Reason::CollectionNotFound)).then(|| unknown_collection(collection))
 }
 
 /// The reason for which it is unknown whether an image was stored, if it is.
 pub(super) fn maybe_stored(error: &RpcStatus) -> Option<Reason> {
-    let status = Status::with_details(error.code.into(), &error.message, error.encode_to_vec().into());
-    reason_of(&status).filter(|reason| may_have_taken_effect(*reason))
+    reason(error).filter(|reason| may_have_taken_effect(*reason))
+}
+
+fn reason(error: &RpcStatus) -> Option<Reason> {
+    reason_of(&Status::with_details(error.code.into(), &error.message, error.encode_to_vec().into()))
 }
 
 /// Copies the picture out of the stream's read buffer. That may be as large as the largest message, and even a small
@@ -64,7 +67,7 @@ pub(super) async fn write_image(
         let mut put = loop {
             match put_into(context, &collection, image.clone(), &write).await {
                 Ok(put) => break put,
-                Err(error) => collection = destination.recreated_collection(context, &collection, error).await?,
+                Err(error) => collection = destination.changed_collection(context, &collection, error).await?,
             }
         };
         destination.confirm();
@@ -92,10 +95,6 @@ pub(in crate::api) async fn put_into(
     write: &WriteId,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     validate::image("image", &mut image, collection, &context.coordinator.limits)?;
-    if matches!(image.content, Some(Content::Picture(_))) {
-        let map = context.cluster().map().await?;
-        validate::encodable("image.picture", collection, map.encoder_space.as_ref())?;
-    }
     put::put(context, collection, &[image], write).await
 }
 
@@ -123,7 +122,7 @@ mod tests {
             result.error.unwrap()
         };
         let odd = error(ApiError::field("image.id", "is odd"));
-        assert_eq!(odd.code, Code::InvalidArgument as i32);
+        assert_eq!(odd.code, tonic::Code::InvalidArgument as i32);
         assert!(missing_collection(&odd, "c").is_none() && maybe_stored(&odd).is_none());
         let missing = missing_collection(&error(unknown_collection("c")), "c").unwrap();
         assert_eq!(missing.reason, Reason::CollectionNotFound);

@@ -1,5 +1,6 @@
 use bytes::Bytes;
 use omma_proto::v1::PutEffect;
+use omma_proto::v1::new_image::Content;
 use proptest::prelude::*;
 
 use super::*;

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, HashMap};
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::InvalidName;
-use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
+use omma_common::ids::{FIRST_VECTOR, InvalidName};
+use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_VECTORS};
 use omma_common::vector;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
-use omma_proto::v1::{AttributeValue, NewImage};
+use omma_proto::v1::{AttributeValue, NamedVector, NewImage};
 use prost::Message;
 
-use super::{all, at_most, bytes_at_most, count, image_id, named};
+use super::{all, at_most, bytes_at_most, collection_name, count, encodable, image_id, named};
 use crate::cluster_map::Collection;
+use crate::cluster_map::map::dimension;
 use crate::config::Limits;
 
 const MAX_ETAG_BYTES: usize = 64;
@@ -51,11 +52,43 @@ pub(crate) fn image(
     if image.if_absent && !image.if_match.is_empty() {
         return Err(ApiError::field(format!("{path}.if_absent"), "cannot be combined with if_match"));
     }
-    match &mut image.content {
-        None => Err(ApiError::field(path, "has neither a picture nor an embedding")),
-        Some(Content::Picture(bytes)) => picture(&format!("{path}.picture"), bytes, limits),
-        Some(Content::Embedding(e)) => embedding(&format!("{path}.embedding"), &mut e.values, collection),
+    named_embeddings(&format!("{path}.embeddings"), image, collection)?;
+    if image.amend
+        && (image.embeddings.is_empty() || image.content.is_some() || !image.attributes.is_empty() || image.if_absent)
+    {
+        let problem = "needs embeddings by name, and cannot be combined with a picture, attributes or if_absent";
+        return Err(ApiError::field(format!("{path}.amend"), problem));
     }
+    match &mut image.content {
+        None if image.embeddings.is_empty() => Err(ApiError::field(path, "has neither a picture nor an embedding")),
+        None => Ok(()),
+        Some(Content::Picture(bytes)) => {
+            let field = format!("{path}.picture");
+            picture(&field, bytes, limits).and_then(|()| encodable(&field, &collection.entry.vectors))
+        }
+        Some(Content::Embedding(e)) => {
+            let field = format!("{path}.embedding");
+            embedding(&field, &mut e.values, collection.first_vector(&field)?)
+        }
+    }
+}
+
+/// Checks and normalises the embeddings that name their vectors.
+fn named_embeddings(field: &str, image: &mut NewImage, collection: &Collection) -> Result<(), ApiError> {
+    at_most(field, ["has", "entries"], image.embeddings.len(), "vectors", MAX_VECTORS)?;
+    for (name, sent) in &mut image.embeddings {
+        collection_name(field, name)?;
+        let (vector, field) = (collection.vector(field, name)?, format!("{field}[{name:?}]"));
+        let has_picture = image.amend || matches!(image.content, Some(Content::Picture(_)));
+        if has_picture && !vector.model.is_empty() {
+            return Err(ApiError::field(field, "is computed from the picture by the vector's model: leave it out"));
+        }
+        if vector.id == FIRST_VECTOR && matches!(image.content, Some(Content::Embedding(_))) {
+            return Err(ApiError::field(field, "is given twice: the embedding without a name is for this vector"));
+        }
+        embedding(&field, &mut sent.values, vector)?;
+    }
+    Ok(())
 }
 
 /// Checks the conditions of a delete, whose `ids` are sorted.
@@ -95,8 +128,8 @@ pub(crate) fn picture(field: &str, bytes: &[u8], limits: &Limits) -> Result<(), 
 }
 
 /// Checks an embedding and scales it to unit length.
-pub(crate) fn embedding(field: &str, values: &mut [f32], collection: &Collection) -> Result<(), ApiError> {
-    vector::normalise(values, collection.dimension())
+pub(crate) fn embedding(field: &str, values: &mut [f32], of: &NamedVector) -> Result<(), ApiError> {
+    vector::normalise(values, dimension(of))
         .map_err(|problem| ApiError::bad_field(Reason::InvalidEmbedding, field, problem))
 }
 

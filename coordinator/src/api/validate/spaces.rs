@@ -1,27 +1,64 @@
-//! Validates vector spaces and quantization.
+//! Validates named vectors, their spaces, and quantization.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{InvalidName, check_request_id};
 use omma_common::limits::MAX_DIMENSION;
-use omma_proto::v1::{Quantization, VectorSpace};
+use omma_proto::v1::{Model, NamedVector, NewVector, Quantization, VectorSpace};
 
-use super::named;
-use crate::cluster_map::Collection;
+use super::{collection_name, named};
 
-/// Checks a vector space that the caller defines. If it has the id of the encoder's space, it must have the same
-/// dimension.
-pub(crate) fn vector_space(space: &VectorSpace, encoder: Option<&VectorSpace>) -> Result<(), ApiError> {
-    named("vector_space.id", "vector space id bytes", check_request_id(&space.id))?;
+/// The name of a vector that has neither a name nor a model.
+const DEFAULT_NAME: &str = "default";
+
+/// Checks a new vector, and completes its name, its model and its vector space. `path` is empty, or its field with a dot.
+pub(crate) fn new_vector(path: &str, new: NewVector, models: &[Model]) -> Result<NewVector, ApiError> {
+    let field = |name: &str| format!("{path}{name}");
+    for (name, value) in [("name", &new.name), ("model", &new.model)].into_iter().filter(|(_, value)| !value.is_empty())
+    {
+        collection_name(&field(name), value)?;
+    }
+    new.vector_space.iter().try_for_each(|space| vector_space(&field("vector_space"), space))?;
+    let model = match (new.model.as_str(), &new.vector_space) {
+        ("", None) => return Err(ApiError::field(field("model"), "must be set, or else vector_space")),
+        ("", Some(space)) => {
+            models.iter().find(|model| model.vector_space.as_ref().is_some_and(|own| own.id == space.id))
+        }
+        (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
+            let problem =
+                format!("is {name:?}, which the cluster does not have: `omma collection add-model` hands it over");
+            ApiError::bad_field(Reason::ModelNotFound, field("model"), problem)
+        })?),
+    };
+    if let (Some(own), Some(given)) = (model.and_then(|model| model.vector_space.as_ref()), &new.vector_space) {
+        if own.id != given.id {
+            let problem = format!("is {:?}; that of the cluster's model {} is {:?}", given.id, new.model, own.id);
+            return Err(ApiError::bad_field(Reason::VectorSpaceMismatch, field("vector_space.id"), problem));
+        }
+        if own.dimension != given.dimension {
+            let problem = format!("is {}; the model's space of this id has {}", given.dimension, own.dimension);
+            return Err(ApiError::field(field("vector_space.dimension"), problem).with("expected", own.dimension));
+        }
+    }
+    if new.background && model.is_none() {
+        return Err(ApiError::field(field("background"), "is only for a vector with a model"));
+    }
+    let usual_name = || model.map_or(DEFAULT_NAME, |model| &model.name).to_owned();
+    Ok(NewVector {
+        name: Some(new.name).filter(|name| !name.is_empty()).unwrap_or_else(usual_name),
+        model: model.map(|model| model.name.clone()).unwrap_or_default(),
+        vector_space: model.map_or(new.vector_space, |model| model.vector_space.clone()),
+        background: new.background,
+    })
+}
+
+fn vector_space(field: &str, space: &VectorSpace) -> Result<(), ApiError> {
+    named(&format!("{field}.id"), "vector space id bytes", check_request_id(&space.id))?;
     if space.id.is_empty() {
-        return Err(ApiError::field("vector_space.id", InvalidName::Empty));
+        return Err(ApiError::field(format!("{field}.id"), InvalidName::Empty));
     }
     if !(1..=MAX_DIMENSION).contains(&space.dimension) {
         let problem = format!("is {}; 1 to {MAX_DIMENSION} are allowed", space.dimension);
-        return Err(ApiError::field("vector_space.dimension", problem).with_limit("dimension", MAX_DIMENSION));
-    }
-    if let Some(encoder) = encoder.filter(|e| e.id == space.id && e.dimension != space.dimension) {
-        let problem = format!("is {}; the encoder's space of this id has {}", space.dimension, encoder.dimension);
-        return Err(ApiError::field("vector_space.dimension", problem).with("expected", encoder.dimension));
+        return Err(ApiError::field(format!("{field}.dimension"), problem).with_limit("dimension", MAX_DIMENSION));
     }
     Ok(())
 }
@@ -34,46 +71,48 @@ pub(crate) fn quantization(value: i32) -> Result<(), ApiError> {
     }
 }
 
-/// Pictures can be used in a collection only if its vector space is the encoder's.
-pub(crate) fn encodable(field: &str, collection: &Collection, encoder: Option<&VectorSpace>) -> Result<(), ApiError> {
-    match encoder {
-        Some(space) if Some(space) != collection.entry.vector_space.as_ref() => {
-            let problem = format!(
-                "cannot be encoded: the collection is in the vector space {:?}, the encoder's is {:?}; send an embedding",
-                collection.space_id(),
-                space.id
-            );
-            Err(ApiError::bad_field(Reason::VectorSpaceMismatch, field, problem))
-        }
-        _ => Ok(()),
+/// The picture or text in `field` needs a model in one of the `vectors`.
+pub(crate) fn encodable(field: &str, vectors: &[NamedVector]) -> Result<(), ApiError> {
+    if vectors.iter().any(|vector| !vector.model.is_empty()) {
+        return Ok(());
     }
+    let names: Vec<_> = vectors.iter().map(|vector| format!("{:?}", vector.name)).collect();
+    let problem = format!(
+        "cannot be encoded: callers supply the vector {}, which has no model; send an embedding",
+        names.join(", ")
+    );
+    Err(ApiError::bad_field(Reason::VectorSpaceMismatch, field, problem))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::collection;
     use super::*;
 
-    #[test]
-    fn unknown_quantizations_are_refused() {
-        assert!(quantization(0).is_ok() && quantization(Quantization::I8.into()).is_ok());
-        assert!(quantization(99).is_err());
+    fn space(id: &str, dimension: u32) -> Option<VectorSpace> {
+        Some(VectorSpace { id: id.into(), dimension })
+    }
+
+    fn completed(model: &str, vector_space: Option<VectorSpace>) -> Result<(String, String), Reason> {
+        let models = [Model { name: "m".into(), vector_space: space("enc", 4), files: Vec::new() }];
+        let new = NewVector { model: model.into(), vector_space, ..NewVector::default() };
+        new_vector("", new, &models).map(|new| (new.name, new.model)).map_err(|error| error.reason)
     }
 
     #[test]
-    fn vector_spaces_have_names_and_dimensions() {
-        let space = |id: &str, dimension| vector_space(&VectorSpace { id: id.into(), dimension }, None);
-        assert!(space("clip", 512).is_ok() && space("x", 8192).is_ok());
-        assert!(
-            space("", 5).is_err() && space("x", 0).is_err() && space("x", 8193).is_err() && space("a b", 4).is_err()
-        );
-        let encoder = VectorSpace { id: "enc".into(), dimension: 3 };
-        assert!(vector_space(&encoder, Some(&encoder)).is_ok());
-        assert!(vector_space(&VectorSpace { dimension: 4, ..encoder.clone() }, Some(&encoder)).is_err());
-        let ours = collection(2);
-        assert!(encodable("f", &ours, None).is_ok());
-        assert!(encodable("f", &ours, ours.entry.vector_space.as_ref()).is_ok());
-        let other = VectorSpace { id: "t".into(), dimension: 2 };
-        assert_eq!(encodable("f", &ours, Some(&other)).unwrap_err().reason, Reason::VectorSpaceMismatch);
+    fn a_model_is_found_by_its_name_or_its_space() {
+        let of_model = Ok(("m".to_owned(), "m".to_owned()));
+        assert_eq!([completed("m", None), completed("", space("enc", 4))], [of_model.clone(), of_model]);
+        assert_eq!(completed("", space("mine", 8192)), Ok((DEFAULT_NAME.to_owned(), String::new())));
+    }
+
+    #[test]
+    fn a_space_must_be_valid_and_that_of_its_model() {
+        for wrong in
+            [None, space("", 4), space("mine", 0), space("mine", 8193), space("enc", 5), space(&"x".repeat(65), 4)]
+        {
+            assert_eq!(completed("", wrong), Err(Reason::InvalidArgument));
+        }
+        assert_eq!(completed("m", space("mine", 4)), Err(Reason::VectorSpaceMismatch));
+        assert_eq!(completed("other", None), Err(Reason::ModelNotFound));
     }
 }

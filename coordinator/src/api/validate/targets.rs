@@ -16,7 +16,7 @@ const MAX_TEXT_BYTES: usize = 1000;
 const MAX_WEIGHT: f32 = 100.0;
 
 /// One part of a target, with its field in the request.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct QueryTerm {
     pub(crate) field: String,
     pub(crate) weight: f32,
@@ -63,7 +63,7 @@ pub(crate) fn target_parts(
             Target::Picture(bytes) => picture(&field, bytes, limits)?,
             Target::ImageId(id) => image_id(&field, id)?,
             Target::Text(text) => at_most(&field, ["has", "bytes"], text.len(), "text bytes", MAX_TEXT_BYTES)?,
-            // It needs the collection's dimension.
+            // It needs its vector's dimension.
             Target::Embedding(_) => {}
         }
         Ok(QueryTerm { field, weight, target })

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes};
+use omma_common::limits::MAX_MODEL_PART_BYTES;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::{RpcStatus, v1 as pb};
 use prost::Message;
@@ -26,6 +27,9 @@ const ENTRIES: usize = 5_000;
 const LARGE_FIELDS: [&str; 4] = ["picture", "thumbnail", "session_tokens", "omma.v1.SessionToken.value"];
 
 fn too_many(field: &FieldDescriptor, usually: usize) -> usize {
+    if field.full_name() == "omma.v1.UploadModelFileRequest.data" {
+        return MAX_MODEL_PART_BYTES + 1;
+    }
     let is_large = LARGE_FIELDS.contains(&field.name()) || LARGE_FIELDS.contains(&field.full_name());
     if is_large { 12 * usually } else { usually }
 }
@@ -49,6 +53,11 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "SearchRequest" => vec![("query", nested(kind, "query"))],
         "BatchSearchRequest" => vec![("queries", Value::List(vec![nested(kind, "queries")]))],
         "DeleteMatchingImagesRequest" => vec![("filter", nested(kind, "filter"))],
+        "ModelFile" => vec![("path", name), ("digest", Value::Bytes(vec![0; 32].into()))],
+        "NewVector" => vec![("vector_space", nested(kind, "vector_space"))],
+        "AddVectorRequest" => vec![("vector", nested(kind, "vector"))],
+        "DropVectorRequest" => vec![("vector", name)],
+        "BackupEmbedding" => vec![("vector", text("default"))],
         "GetImageRequest" => vec![("id", name)],
         "ReadBackupRequest" => vec![("backup_token", text("1-1-1"))],
         _ => vec![],

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use omma_common::ids::{FIRST_VECTOR, VectorId};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutRecord};
-use omma_proto::v1::AttributeValue;
+use omma_proto::internal::v1::{
+    DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords, StoredVector, VectorSet,
+};
+use omma_proto::v1::{AttributeValue, NamedVector};
 use prost::Message;
 
 use crate::images::colours::COLOURS;
@@ -25,6 +28,23 @@ pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes 
     new(request_id, collection_uid, command).encode_to_vec().into()
 }
 
+/// A collection's named vectors as commands have them. `last_id` is the highest id that one of them has ever had.
+pub fn vector_set(vectors: &[NamedVector], last_id: VectorId) -> VectorSet {
+    let stored = |vector: &NamedVector| {
+        let dimension = vector.vector_space.as_ref().map_or(0, |space| space.dimension);
+        (vector.id, StoredVector { dimension, is_supplied: vector.model.is_empty(), ..StoredVector::default() })
+    };
+    VectorSet { last_id, vectors: vectors.iter().map(stored).collect() }
+}
+
+/// The vectors of a collection that has only ever had one, of a model.
+pub fn one_vector(dimension: u32) -> Option<VectorSet> {
+    Some(VectorSet {
+        last_id: FIRST_VECTOR,
+        vectors: [(FIRST_VECTOR, StoredVector { dimension, ..Default::default() })].into(),
+    })
+}
+
 /// Decodes a command's outcome. This process's own state machine encoded it, so invalid bytes are a bug. They are reported
 /// as a refusal.
 pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
@@ -38,7 +58,7 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     match command {
         Command::Put(put) => {
             add(&mut hasher, b"put");
-            put.records.iter().for_each(|record| add_record(&mut hasher, record));
+            put.records.iter().for_each(|record| add_record(&mut hasher, put, record));
         }
         Command::Delete(delete) => {
             add(&mut hasher, b"delete");
@@ -62,23 +82,35 @@ fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
     }
 }
 
-fn add_record(hasher: &mut blake3::Hasher, record: &PutRecord) {
+fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord) {
     add(hasher, record.id.as_bytes());
-    add_sent(hasher, &record.content_digest, &record.embedding, &record.attributes);
+    let is_sent = |id| put.vectors.as_ref().is_some_and(|set| is_sent(&record.content_digest, &set.vectors, id));
+    let sent = record.embeddings.iter().filter(|(id, _)| is_sent(id)).map(|(_, embedding)| embedding);
+    add_sent(hasher, &record.content_digest, sent, &record.attributes);
+    if record.amends {
+        add(hasher, b"amends");
+    }
     if let Some(etag) = &record.expected_etag {
         add(hasher, etag.as_bytes());
     }
 }
 
-/// Adds what a client has sent of an image: its picture or else its embedding, and its attributes.
-pub(super) fn add_sent(
+/// Whether an image's embedding of vector `id` is from a client. If not, the cluster has computed it from the picture.
+pub(super) fn is_sent(content_digest: &[u8], vectors: &BTreeMap<VectorId, StoredVector>, id: &VectorId) -> bool {
+    content_digest.is_empty() || vectors.get(id).is_some_and(|vector| vector.is_supplied)
+}
+
+/// Adds what a client has sent of an image: its picture, its embeddings and its attributes. The ids of vectors are left out,
+/// because a restore may change them.
+pub(super) fn add_sent<'a>(
     hasher: &mut blake3::Hasher,
     content_digest: &[u8],
-    embedding: &[u8],
+    embeddings: impl Iterator<Item = &'a Bytes> + Clone,
     attributes: &BTreeMap<String, AttributeValue>,
 ) {
     add(hasher, content_digest);
-    add(hasher, if content_digest.is_empty() { embedding } else { &[] });
+    hasher.update(&embeddings.clone().map(|embedding| embedding.len() as u64).sum::<u64>().to_le_bytes());
+    embeddings.for_each(|embedding| _ = hasher.update(embedding));
     // Two leaders may see slightly different colours, too.
     let sent = attributes.iter().filter(|(name, _)| *name != COLOURS);
     add(hasher, &sent.clone().count().to_le_bytes());
@@ -98,7 +130,7 @@ pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
 pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
     match command {
         Command::Put(put) => {
-            let of = |record: &PutRecord| part(b"put", &record.id, |hasher| add_record(hasher, record));
+            let of = |record: &PutRecord| part(b"put", &record.id, |hasher| add_record(hasher, put, record));
             put.records.iter().map(of).collect()
         }
         Command::Delete(delete) => {
@@ -127,24 +159,31 @@ pub(in crate::images) fn refused(why: ImageRefusal) -> ImageOutcome {
 mod tests {
     use super::*;
     use crate::images::colours::{self, add_colours};
-    use omma_proto::internal::v1::PutRecords;
 
     fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
         let mut record = PutRecord {
             id: "a".into(),
-            embedding: vec![1, 2, 3, 4].into(),
+            embeddings: [(1, vec![1, 2, 3, 4].into())].into(),
             content_digest: vec![7].into(),
             attributes: [("k".to_owned(), AttributeValue::default())].into(),
             ..PutRecord::default()
         };
         change(&mut record);
-        fingerprint(&Command::Put(PutRecords { dimension: 1, records: vec![record], ..PutRecords::default() }))
+        fingerprint(&Command::Put(PutRecords {
+            vectors: one_vector(1),
+            records: vec![record],
+            ..PutRecords::default()
+        }))
     }
 
     #[test]
     fn a_fingerprint_covers_exactly_what_the_caller_sent() {
         let base = put(|_| {});
-        assert_eq!(put(|r| r.embedding = vec![9; 4].into()), base, "a picture embedded elsewhere is the same picture");
+        assert_eq!(
+            put(|r| r.embeddings = [(1, vec![9; 4].into())].into()),
+            base,
+            "a picture embedded elsewhere is the same picture"
+        );
         assert_ne!(put(|r| r.id = "b".into()), base);
         assert_ne!(put(|r| r.content_digest = vec![8].into()), base);
         assert_ne!(put(|r| r.attributes.clear()), base);
@@ -152,7 +191,7 @@ mod tests {
         assert_eq!(put(|r| add_colours(&mut r.attributes, Some(colours::value(&["red"])))), base, "so are its colours");
         let sent = put(|r| r.content_digest = Bytes::new());
         assert_ne!(sent, base);
-        let other = put(|r| (r.content_digest, r.embedding) = (Bytes::new(), vec![9; 4].into()));
+        let other = put(|r| (r.content_digest, r.embeddings) = (Bytes::new(), [(1, vec![9; 4].into())].into()));
         assert_ne!(other, sent);
         let delete = |ids: &[&str]| {
             fingerprint(&Command::Delete(DeleteRecords {

@@ -1,27 +1,42 @@
 //! The digest of a set of records: independent of their order, and cheap to update.
 //!
-//! Each record hashes to 128 bits (BLAKE3, truncated). The digest of a set is their sum modulo 2^128, so adding or removing
+//! Each record and each embedding hashes to 128 bits (BLAKE3, truncated). The digest of a set is their sum modulo 2^128, so adding or removing
 //! a record is one addition (the additive multiset hash "MSet-Add-Hash" of Clarke, Devadas, van Dijk, Gassend and Suh,
 //! 2003). It detects damage and divergence, but not forgery.
 
 use std::num::Wrapping;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::PutRecord;
+use omma_proto::internal::v1::{KeyedEmbedding, PutRecord};
 use prost::Message;
 
+use crate::images::persist::embeddings::EmbeddingPlace;
 use crate::images::persist::keys::RecordKey;
 
 /// The hash of one record or of a set of records.
 pub(in crate::images) type Digest = Wrapping<u128>;
 
-/// The digest of one record, over everything that is stored of it.
+/// The digest of one record, over all of its fields. Its embeddings are taken out before: each has a digest of its own.
 pub(in crate::images) fn of(uid: u64, key: RecordKey, record: &PutRecord) -> Digest {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&uid.to_le_bytes()).update(&key.to_le_bytes());
     // Attributes are in an ordered map, so that a record has only one encoding.
     hasher.update(&record.encode_to_vec());
     from_bytes(&hasher.finalize().as_bytes()[..16])
+}
+
+/// The digest of one embedding and of its place.
+pub(in crate::images) fn of_embedding(place: EmbeddingPlace, embedding: &KeyedEmbedding) -> Digest {
+    let mut hasher = blake3::Hasher::new();
+    for number in [place.uid, place.vector.into(), place.record, embedding.key] {
+        hasher.update(&number.to_le_bytes());
+    }
+    from_bytes(&hasher.update(&embedding.values).finalize().as_bytes()[..16])
+}
+
+/// Adds to a digest that is stored as bytes.
+pub(in crate::images) fn add(sum: &mut Bytes, change: Digest) {
+    *sum = to_bytes(from_bytes(sum) + change);
 }
 
 /// The inverse of [`to_bytes`]; zero for bytes of another length.
@@ -61,7 +76,13 @@ mod tests {
         assert_ne!(base, of(2, 2, &record(3)));
         assert_ne!(base, of(1, 3, &record(3)));
         assert_ne!(base, of(1, 2, &record(4)));
-        assert_ne!(base, of(1, 2, &PutRecord { embedding: vec![1, 2, 3, 4].into(), ..record(3) }));
+        let of_embedding = |[uid, vector, record, key, value]: [u8; 5]| {
+            let place = EmbeddingPlace { uid: uid.into(), vector: vector.into(), record: record.into() };
+            of_embedding(place, &KeyedEmbedding { key: key.into(), values: vec![value].into() })
+        };
+        (0..5).for_each(|one| {
+            assert_ne!(of_embedding([0; 5]), of_embedding(std::array::from_fn(|i| u8::from(i == one))))
+        });
         assert_ne!(base, of(1, 2, &PutRecord { content_digest: vec![1].into(), ..record(3) }));
     }
 }

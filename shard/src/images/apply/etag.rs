@@ -3,22 +3,23 @@
 //! A tag covers what a client has put, and nothing that the cluster has made of it. So it survives moves of slots, backups
 //! and a new encoding of the picture.
 
-use omma_proto::internal::v1::StoredRecord;
+use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 
-use super::command::add_sent;
-use crate::group::state_machine::StateError;
+use super::command::{add_sent, is_sent};
+use crate::images::persist::embeddings::Embeddings;
 
 /// Hexadecimal digits of a tag.
 const DIGITS: usize = 32;
 
-/// The tag of a record. `embedding` reads its bytes, and is only called if the record has no picture.
-pub(in crate::images) fn of(
-    record: &StoredRecord,
-    embedding: impl FnOnce() -> Result<Option<bytes::Bytes>, StateError>,
-) -> Result<String, StateError> {
-    let embedding =
-        if record.content_digest.is_empty() { embedding()?.unwrap_or_default() } else { Default::default() };
+/// Whether the tag of a record may cover embeddings. If not, they need not be read.
+pub(in crate::images) fn has_embeddings(record: &StoredRecord, collection: &StoredCollection) -> bool {
+    collection.vectors.keys().any(|id| is_sent(&record.content_digest, &collection.vectors, id))
+}
+
+/// The tag of a record.
+pub(in crate::images) fn of(record: &StoredRecord, collection: &StoredCollection, embeddings: &Embeddings) -> String {
+    let sent = embeddings.iter().filter(|(id, _)| is_sent(&record.content_digest, &collection.vectors, id));
     let mut hasher = blake3::Hasher::new();
-    add_sent(&mut hasher, &record.content_digest, &embedding, &record.attributes);
-    Ok(hasher.finalize().to_hex()[..DIGITS].to_owned())
+    add_sent(&mut hasher, &record.content_digest, sent.map(|(_, sent)| &sent.values), &record.attributes);
+    hasher.finalize().to_hex()[..DIGITS].to_owned()
 }

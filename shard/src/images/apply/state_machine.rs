@@ -3,7 +3,12 @@
 //!
 //! A record's key is derived from the log index: all replicas write the same keys, and newer records have greater ones.
 
+mod put;
 mod records;
+mod vectors;
+
+pub(in crate::images) use put::is_malformed;
+pub(in crate::images) use vectors::emptied;
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
@@ -11,24 +16,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use omma_common::slot::slot_of;
 use omma_common::vector;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DigestMark, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords, StoredCollection, StoredOutcome,
-    StoredRecord,
+    DigestMark, ImageCommand, ImageOutcome, ImageRefusal, KeyedEmbedding, StoredCollection, StoredOutcome, StoredRecord,
 };
-use omma_proto::v1::PutEffect;
 use prost::Message;
 
 use super::command::{fingerprint, parts, refused, slot_of_part};
 use super::{create_time, digest, digest_history, outcomes, retry};
 use crate::format::{damaged, message_with_checksum, with_checksum};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
-use crate::images::collection::Collection;
-use crate::images::persist::keys::{self, RECORDS_PER_COMMAND, RecordKey};
-use crate::images::persist::records::{count_record, payload, write_record};
-use crate::images::read::expiry::Expiry;
+use crate::images::persist::embeddings::EmbeddingPlace;
+use crate::images::persist::keys::{self, RecordKey};
+use crate::images::persist::records::payload;
 use crate::images::replica_data::ReplicaData;
 use crate::images::state::ImageState;
 use crate::images::transfer::slots::Slots;
@@ -56,7 +57,8 @@ impl StateMachine for ImageState {
                 digests.push(DigestMark { applied_index: entry.index, digest });
             }
         }
-        let PendingChanges { mut batch, records, collections, slots, forgotten, removed_bytes, .. } = changes;
+        let PendingChanges { mut batch, records, embeddings, collections, slots, forgotten, removed_bytes, .. } =
+            changes;
         for (uid, collection) in &collections {
             batch.insert(keys::collection(*uid), message_with_checksum(collection));
         }
@@ -69,14 +71,13 @@ impl StateMachine for ImageState {
         let _removal = (!removed.is_empty()).then(|| data.removals.change());
         // New records enter the index before the table; old ones leave it afterwards. A search that finds neither the
         // old nor the new record of an image knows that it raced with this change, and tries again.
-        insert_into_indexes(&data, &collections, &records)?;
+        insert_attributes(&data, &collections, &records);
+        insert_embeddings(&data, &collections, &embeddings)?;
         data.apply_removing(batch, removed_bytes)?;
         data.applied.store(last, Ordering::Release);
         for (uid, key) in &removed {
             if let Some(collection) = data.collections.live(*uid) {
-                // Attributes first: a filtered search that misses a removed record then notices the removal.
-                collection.attributes.write().remove(*key);
-                collection.index.remove(*key);
+                collection.remove(*key);
             }
         }
         data.collections.update(collections.into_values());
@@ -102,12 +103,14 @@ impl StateMachine for ImageState {
 /// A record that a batch writes.
 struct NewRecord {
     stored: StoredRecord,
-    embedding: Bytes,
     thumbnail: Bytes,
 }
 
 /// Records by collection and key; `None`: the record is removed.
 type ChangedRecords = BTreeMap<(u64, RecordKey), Option<NewRecord>>;
+
+/// Embeddings by their places; `None`: the embedding is removed with its record.
+type ChangedEmbeddings = HashMap<EmbeddingPlace, Option<KeyedEmbedding>>;
 
 /// The changes of committed commands that are not in the store yet: one batch for several log entries.
 pub(in crate::images) struct PendingChanges<'a> {
@@ -123,6 +126,7 @@ pub(in crate::images) struct PendingChanges<'a> {
     ids: HashMap<(u64, String), Option<RecordKey>>,
     /// The records that the batch writes and removes.
     records: ChangedRecords,
+    embeddings: ChangedEmbeddings,
     /// Collections after the batch.
     collections: HashMap<u64, StoredCollection>,
     pub(in crate::images) batch: Batch,
@@ -139,6 +143,7 @@ impl<'a> PendingChanges<'a> {
             removed_bytes: 0,
             ids: HashMap::new(),
             records: BTreeMap::new(),
+            embeddings: HashMap::new(),
             collections: HashMap::new(),
             batch: Batch::default(),
             slots: data.slots(),
@@ -177,9 +182,10 @@ impl<'a> PendingChanges<'a> {
         }
         let encoded = Bytes::from(outcome.encode_to_vec());
         // If slots have moved, the command had no effect here: the images may be in another group now, or come here
-        // later. So the outcome is not stored. Nor is it if the coordinator will try the collection that has the name now.
+        // later. So the outcome is not stored. Nor is it if the coordinator will try the collection that has the name now,
+        // or the same one with its new vectors.
         let is_redirected = request_scope != 0 && outcome.refusal() == ImageRefusal::CollectionDropped;
-        if outcome.refusal() != ImageRefusal::SlotsMoved && !is_redirected {
+        if !matches!(outcome.refusal(), ImageRefusal::SlotsMoved | ImageRefusal::StaleVectors) && !is_redirected {
             let first = StoredOutcome { index, collection_uid: uid, request_id, request_scope, ..Default::default() };
             let new = StoredOutcome { outcome: encoded.clone(), fingerprint, parts, ..first };
             self.store_outcome(stored, new);
@@ -203,66 +209,6 @@ impl<'a> PendingChanges<'a> {
         }
     }
 
-    fn put(&mut self, uid: u64, index: u64, put: PutRecords) -> Result<ImageOutcome, StateError> {
-        if put.dimension == 0 || is_malformed(put.dimension, &put.records) {
-            return Ok(refused(ImageRefusal::Invalid));
-        }
-        if !put.records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {
-            return Ok(refused(ImageRefusal::SlotsMoved));
-        }
-        let collection = self.collection_mut(uid, put.dimension, put.quantization);
-        if collection.dropped {
-            return Ok(refused(ImageRefusal::CollectionDropped));
-        }
-        if collection.dimension != put.dimension {
-            return Ok(refused(ImageRefusal::Dimension));
-        }
-        let mut effects = Vec::with_capacity(put.records.len());
-        let expiry = Expiry { attribute: put.expiry_attribute, until: create_time::timestamp(put.put_micros) };
-        for (position, record) in put.records.into_iter().enumerate() {
-            if let Some(expected) = &record.expected_etag
-                && self.etag(uid, &record.id, Some(&expiry))? != *expected
-            {
-                effects.push(PutEffect::Unspecified as i32);
-                continue;
-            }
-            // Times a microsecond apart keep the images of a request in order.
-            let now = if put.put_micros == 0 { 0 } else { put.put_micros.saturating_add(position as i64) };
-            effects.push(self.put_record(uid, keys::record_key(index, position), record, now)? as i32);
-        }
-        Ok(ImageOutcome { effects, ..ImageOutcome::default() })
-    }
-
-    /// Stores a record under `key`. A record without a create time gets that of the image that it replaces, or `now`. If
-    /// `now` is 0, it gets none.
-    pub(in crate::images) fn put_record(
-        &mut self,
-        uid: u64,
-        key: RecordKey,
-        mut record: PutRecord,
-        now: i64,
-    ) -> Result<PutEffect, StateError> {
-        let (effect, replaced) = match self.key_of(uid, &record.id)? {
-            None => (PutEffect::Created, None),
-            Some(old) if self.is_unchanged(uid, old, &record)? => return Ok(PutEffect::Unchanged),
-            Some(old) => (PutEffect::Replaced, self.remove_record(uid, old)?),
-        };
-        // These only tell when the record must be replaced. They are not stored.
-        (record.reencoded, record.expected_etag) = (false, None);
-        if record.create_micros == 0 && now != 0 {
-            record.create_micros = replaced.unwrap_or(now);
-        }
-        let record_digest = digest::to_bytes(digest::of(uid, key, &record));
-        let PutRecord { id, embedding, attributes, content_digest, thumbnail, create_micros, .. } = record;
-        let thumbnail_bytes = u32::try_from(thumbnail.len()).unwrap_or(u32::MAX);
-        let stored = StoredRecord { id, attributes, content_digest, record_digest, create_micros, thumbnail_bytes };
-        count_record(self.collection_mut(uid, 0, 0), &stored, 1);
-        write_record(&mut self.batch, uid, key, &stored, &embedding, &thumbnail);
-        self.ids.insert((uid, stored.id.clone()), Some(key));
-        self.records.insert((uid, key), Some(NewRecord { stored, embedding, thumbnail }));
-        Ok(effect)
-    }
-
     /// The outcomes of a request after the changes so far.
     pub(in crate::images) fn outcomes_of(
         &self,
@@ -283,39 +229,32 @@ impl<'a> PendingChanges<'a> {
     }
 }
 
-/// Inserts new records into the indexes, and creates the indexes of new collections.
-fn insert_into_indexes(
-    data: &ReplicaData,
-    collections: &HashMap<u64, StoredCollection>,
-    records: &ChangedRecords,
-) -> Result<(), StateError> {
+/// Inserts new records into the attribute indexes.
+fn insert_attributes(data: &ReplicaData, collections: &HashMap<u64, StoredCollection>, records: &ChangedRecords) {
     for ((uid, key), changed) in records {
-        let stored = collections.get(uid).filter(|stored| !stored.dropped);
-        let (Some(NewRecord { stored: record, embedding, .. }), Some(stored)) = (changed, stored) else { continue };
-        let collection = match data.collections.live(*uid) {
-            Some(live) => live,
-            None => {
-                let new = Arc::new(Collection::new(*uid, data.config.index(stored))?);
-                // Its counts and digest follow once the records are stored: if that fails, the replica must not seem to
-                // have diverged.
-                let StoredCollection { uid, dimension, quantization, .. } = *stored;
-                let empty = StoredCollection { uid, dimension, quantization, ..StoredCollection::default() };
-                data.collections.insert(empty, new.clone());
-                new
-            }
-        };
-        let embedding = vector::from_bytes(embedding).map_err(|e| damaged("command", e.to_string()))?;
-        let inserted = create_time::inserted(record, *key);
-        collection.attributes.write().insert_image(*key, &record.id, inserted, &record.attributes);
-        collection.index.insert(*key, embedding);
+        let is_live = collections.get(uid).is_some_and(|stored| !stored.dropped);
+        if let Some(NewRecord { stored: record, .. }) = changed.as_ref().filter(|_| is_live) {
+            let (collection, inserted) = (data.collections.live_or_new(*uid), create_time::inserted(record, *key));
+            collection.attributes.write().insert_image(*key, &record.id, inserted, &record.attributes);
+        }
     }
-    Ok(())
 }
 
-/// Whether there are too many records, or an embedding does not have `dimension` numbers.
-pub(in crate::images) fn is_malformed(dimension: u32, records: &[PutRecord]) -> bool {
-    let width = dimension as usize * size_of::<f32>();
-    records.len() > RECORDS_PER_COMMAND || records.iter().any(|r| r.embedding.len() != width || width == 0)
+/// Inserts new embeddings into the indexes of their vectors, in the order of their keys.
+fn insert_embeddings(
+    data: &ReplicaData,
+    collections: &HashMap<u64, StoredCollection>,
+    embeddings: &ChangedEmbeddings,
+) -> Result<(), StateError> {
+    let mut new: Vec<_> = embeddings.iter().filter_map(|(place, changed)| Some((place, changed.as_ref()?))).collect();
+    new.sort_unstable_by_key(|(_, embedding)| embedding.key);
+    for (&EmbeddingPlace { uid, vector: id, record }, embedding) in new {
+        // The same batch may have dropped the vector or the collection.
+        let Some(config) = collections.get(&uid).and_then(|stored| data.config.index(stored, id)) else { continue };
+        let values = vector::from_bytes(&embedding.values).map_err(|e| damaged("command", e.to_string()))?;
+        data.collections.live_or_new(uid).vector_or_new(id, config)?.insert(record, embedding.key, &values);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

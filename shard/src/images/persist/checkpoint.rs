@@ -1,4 +1,4 @@
-//! Checkpoints: an HNSW graph and the attribute index on disk, so that a restart need not build them again.
+//! Checkpoints: a collection's HNSW graphs and its attribute index on disk, so that a restart need not build them again.
 //!
 //! Each checkpoint is a folder that is written once: first its files, then its manifest. Then the previous checkpoint is
 //! deleted. So the newest one with a manifest is complete, whenever the process dies. A damaged checkpoint costs a rebuild,
@@ -8,7 +8,8 @@ use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use omma_proto::internal::v1::{CheckpointManifest, StoredCollection};
+use omma_common::ids::VectorId;
+use omma_proto::internal::v1::{CheckpointGraph, CheckpointManifest, StoredCollection};
 
 use super::checkpoint_store::{self, PartReader};
 use super::keys::RecordKey;
@@ -21,7 +22,7 @@ use omma_index::Export;
 const MANIFEST: &str = "manifest";
 /// The manifest while it is written. It gets its name once it is complete and durable.
 const UNFINISHED_MANIFEST: &str = "manifest.new";
-/// The folder of the graph and the attribute index.
+/// The folder of the graphs and the attribute index.
 const FILES: &str = "files";
 
 /// What a checkpoint covers.
@@ -29,8 +30,15 @@ const FILES: &str = "files";
 pub(in crate::images) struct CheckpointExtent {
     /// It covers all live records with keys up to this one.
     pub(in crate::images) watermark: RecordKey,
-    /// Number of images in its graph.
+    /// Number of embeddings in its graphs.
     pub(in crate::images) count: usize,
+}
+
+impl CheckpointExtent {
+    fn of(graphs: &[CheckpointGraph]) -> Self {
+        let watermark = graphs.iter().map(|graph| graph.watermark).min().unwrap_or(0);
+        Self { watermark, count: graphs.iter().map(|graph| graph.count as usize).sum() }
+    }
 }
 
 fn path(folder: &Path, uid: u64, number: u64) -> PathBuf {
@@ -66,20 +74,23 @@ pub(in crate::images) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> State
 pub(in crate::images) fn write(
     folder: &Path,
     collection: &StoredCollection,
-    export: &Export,
+    exports: &[(VectorId, Export)],
     attributes: &[u8],
 ) -> Result<CheckpointExtent, StateError> {
     let uid = collection.uid;
     let number = numbers(folder, uid)?.last().map_or(1, |last| last + 1);
     let path = path(folder, uid, number);
     fs::create_dir_all(&path).map_err(at(&path))?;
-    let manifest = |files| CheckpointManifest {
-        watermark: export.watermark,
-        graph_count: export.count as u64,
-        files: Some(files),
-        collection: Some(collection.clone()),
+    let graph = |(id, e): &(VectorId, Export)| CheckpointGraph {
+        vector_id: *id,
+        watermark: e.watermark,
+        count: e.count as u64,
     };
-    let files = checkpoint_store::write(&path.join(FILES), &[&export.bytes, attributes]);
+    let graphs: Vec<_> = exports.iter().map(graph).collect();
+    let covered = CheckpointExtent::of(&graphs);
+    let manifest = |files| CheckpointManifest { graphs, files: Some(files), collection: Some(collection.clone()) };
+    let parts: Vec<&[u8]> = std::iter::once(attributes).chain(exports.iter().map(|(_, e)| &e.bytes[..])).collect();
+    let files = checkpoint_store::write(&path.join(FILES), &parts);
     if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
         // Frees the space of the incomplete checkpoint, as the disk may be full.
         drop(remove_folder(&path));
@@ -89,7 +100,7 @@ pub(in crate::images) fn write(
     for old in numbers(folder, uid)?.into_iter().filter(|g| *g < number) {
         remove_folder(&self::path(folder, uid, old))?;
     }
-    Ok(CheckpointExtent { watermark: export.watermark, count: export.count })
+    Ok(covered)
 }
 
 fn write_durably(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
@@ -106,7 +117,7 @@ pub(in crate::images) struct Checkpoint {
     pub(in crate::images) covered: CheckpointExtent,
     /// The collection at that time.
     pub(in crate::images) collection: Option<StoredCollection>,
-    pub(in crate::images) graph: PartReader,
+    pub(in crate::images) graphs: Vec<(VectorId, PartReader)>,
     pub(in crate::images) attributes: PartReader,
 }
 
@@ -121,14 +132,13 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
         };
         let name = path.display().to_string();
         let manifest: CheckpointManifest = open_message(&name, &sealed)?;
-        let covered = CheckpointExtent { watermark: manifest.watermark, count: manifest.graph_count as usize };
         let parts = checkpoint_store::read(&path.join(FILES), &manifest.files.unwrap_or_default());
-        let parts: [PartReader; 2] = parts
-            .map_err(|e| damaged(&name, e.to_string()))?
-            .try_into()
-            .map_err(|_| damaged(&name, "its graph or its attribute index is missing"))?;
-        let [graph, attributes] = parts;
-        return Ok(Some(Checkpoint { covered, collection: manifest.collection, graph, attributes }));
+        let mut parts = parts.map_err(|e| damaged(&name, e.to_string()))?.into_iter();
+        let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());
+        let attributes = attributes.ok_or_else(|| damaged(&name, "a graph or its attribute index is missing"))?;
+        let graphs = manifest.graphs.iter().map(|graph| graph.vector_id).zip(parts).collect();
+        let covered = CheckpointExtent::of(&manifest.graphs);
+        return Ok(Some(Checkpoint { covered, collection: manifest.collection, graphs, attributes }));
     }
     Ok(None)
 }
@@ -193,8 +203,8 @@ pub(in crate::images) mod tests {
         fs::write(&largest, bytes).unwrap();
     }
 
-    fn export(len: usize, watermark: u64) -> Export {
-        Export { bytes: (0..len).map(|i| (i * i / 7) as u8).collect(), watermark, count: len / 100 }
+    fn export(len: usize, watermark: u64) -> [(VectorId, Export); 1] {
+        [(1, Export { bytes: (0..len).map(|i| (i * i / 7) as u8).collect(), watermark, count: len / 100 })]
     }
 
     fn collection() -> StoredCollection {
@@ -207,7 +217,7 @@ pub(in crate::images) mod tests {
 
     fn bytes_of(mut found: Checkpoint) -> (CheckpointExtent, Vec<u8>, Vec<u8>) {
         let (mut graph, mut attributes) = (Vec::new(), Vec::new());
-        found.graph.read_to_end(&mut graph).unwrap();
+        found.graphs[0].1.read_to_end(&mut graph).unwrap();
         found.attributes.read_to_end(&mut attributes).unwrap();
         (found.covered, graph, attributes)
     }
@@ -219,10 +229,10 @@ pub(in crate::images) mod tests {
         assert!(whole(&folder).is_none());
         let (a, b) = (export(3_000_000, 5), export(200_000, 9));
         let first = write(&folder, &collection(), &a, b"attributes").unwrap();
-        assert_eq!(whole(&folder).unwrap(), (first, a.bytes, b"attributes".to_vec()));
+        assert_eq!(whole(&folder).unwrap(), (first, a[0].1.bytes.clone(), b"attributes".to_vec()));
         let second = write(&folder, &collection(), &b, &[]).unwrap();
         assert_eq!(second, CheckpointExtent { watermark: 9, count: 2000 });
-        assert_eq!(whole(&folder).unwrap(), (second, b.bytes.clone(), Vec::new()));
+        assert_eq!(whole(&folder).unwrap(), (second, b[0].1.bytes.clone(), Vec::new()));
         assert_eq!(numbers(&folder, 1).unwrap(), [2]);
         remove(&folder, 1).unwrap();
         remove(&folder, 1).unwrap();
@@ -236,7 +246,7 @@ pub(in crate::images) mod tests {
         let a = export(200_000, 5);
         let first = write(&folder, &collection(), &a, &[]).unwrap();
         checkpoint_store::write(&path(&folder, 1, 2).join(FILES), &[b"begun"]).unwrap();
-        assert_eq!(whole(&folder).unwrap(), (first, a.bytes.clone(), Vec::new()));
+        assert_eq!(whole(&folder).unwrap(), (first, a[0].1.bytes.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
         assert_eq!((whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()), (second, vec![3]));
     }

@@ -7,12 +7,16 @@
 //! | `e` | uid | nothing: the collection is dropped, and its records are removed |
 //! | `i` | uid, image id | record key |
 //! | `r` | uid, record key | record |
-//! | `v` | uid, record key | embedding |
+//! | `v` | uid, vector id, embedding's key | embedding |
+//! | `l` | uid, vector id, record key | key of an embedding that was added later than its record; others have their record's |
+//! | `x` | uid, vector id | nothing: the vector is dropped, and its embeddings are not all removed yet |
 //! | `p` | uid, record key | thumbnail |
-//! | `t` | uid, record key | tombstone: a removed record that a graph may still hold |
+//! | `t` | uid, key | tombstone: a removed record or embedding that a graph may still hold |
 //! | `q` | log index, and a position if it came with a move of slots | outcome of a request that had a request id |
 //! | `u` | uid, request id | log indexes and positions of the request's outcomes |
 //! | `d` | move id, uid, log index × 4096 + position | id of an image that was removed while its slot moved away |
+
+use omma_common::ids::VectorId;
 
 use crate::format::{damaged, open_u64};
 use crate::group::state_machine::StateError;
@@ -52,6 +56,8 @@ pub(super) const REMOVALS: &[u8] = b"d";
 pub(in crate::images) const COLLECTIONS: &[u8] = b"c";
 /// Prefix of all entries under [`cleared`].
 pub(in crate::images) const CLEARED: &[u8] = b"e";
+/// Prefix of all entries under [`dropped_vector`].
+pub(super) const DROPPED_VECTORS: &[u8] = b"x";
 
 fn join(prefix: u8, uid: u64, rest: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(9 + rest.len());
@@ -79,8 +85,22 @@ pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(Stri
 pub(in crate::images) fn record(uid: u64, key: RecordKey) -> Vec<u8> {
     join(b'r', uid, &key.to_be_bytes())
 }
-pub(in crate::images) fn embedding(uid: u64, key: RecordKey) -> Vec<u8> {
-    join(b'v', uid, &key.to_be_bytes())
+fn of_vector(prefix: u8, uid: u64, vector: VectorId, key: &[u8]) -> Vec<u8> {
+    [&[prefix][..], &uid.to_be_bytes(), &vector.to_be_bytes(), key].concat()
+}
+pub(in crate::images) fn embedding(uid: u64, vector: VectorId, key: RecordKey) -> Vec<u8> {
+    of_vector(b'v', uid, vector, &key.to_be_bytes())
+}
+pub(in crate::images) fn late_key(uid: u64, vector: VectorId, record: RecordKey) -> Vec<u8> {
+    of_vector(b'l', uid, vector, &record.to_be_bytes())
+}
+pub(in crate::images) fn dropped_vector(uid: u64, vector: VectorId) -> Vec<u8> {
+    of_vector(b'x', uid, vector, &[])
+}
+/// The inverse of [`dropped_vector`].
+pub(super) fn open_dropped_vector(table_key: &[u8]) -> Result<(u64, VectorId), StateError> {
+    let (rest, vector) = table_key.split_last_chunk().ok_or_else(|| damaged("table", "a key is truncated"))?;
+    Ok((trailing_key(rest)?, VectorId::from_be_bytes(*vector)))
 }
 pub(in crate::images) fn thumbnail(uid: u64, key: RecordKey) -> Vec<u8> {
     join(b'p', uid, &key.to_be_bytes())
@@ -108,8 +128,12 @@ pub(in crate::images) fn tombstones(uid: u64) -> Vec<u8> {
     join(b't', uid, &[])
 }
 /// Prefixes of everything that belongs to a collection, except its own entry.
-pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 5] {
-    [b'i', b'r', b'v', b'p', b't'].map(|prefix| join(prefix, uid, &[]))
+pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 6] {
+    [b'i', b'r', b'v', b'l', b'p', b't'].map(|prefix| join(prefix, uid, &[]))
+}
+/// Prefixes of a named vector's embeddings, and of their late keys.
+pub(in crate::images) fn vector_contents(uid: u64, vector: VectorId) -> [Vec<u8>; 2] {
+    [b'v', b'l'].map(|prefix| of_vector(prefix, uid, vector, &[]))
 }
 
 /// The record key at the end of a table key.

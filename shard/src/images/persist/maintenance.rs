@@ -1,5 +1,5 @@
 //! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
-//! what is left of dropped collections and forgotten outcomes.
+//! what is left of dropped collections, dropped vectors and forgotten outcomes.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -7,18 +7,17 @@ use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
 
 use super::compaction::IDLE_TIME;
-use super::{checkpoint, compaction, keys};
+use super::{checkpoint, compaction, graphs, keys};
 use crate::group::state_machine::StateError;
 use crate::images::apply::outcomes;
 use crate::images::collection::Collection;
 use crate::images::replica_data::ReplicaData;
 use crate::images::state::Inner;
-use crate::metrics::{CHECKPOINT_SECONDS, REBUILDS};
 use crate::store::Batch;
 use omma_index::attributes;
 
 /// Images that are added to a graph before the thread turns to the next collection.
-const BATCH_SIZE: usize = 256;
+pub(super) const BATCH_SIZE: usize = 256;
 /// Wait when there was nothing to do. It doubles each time, up to `MAX_IDLE_WAIT`. Meanwhile searches compare new images
 /// exactly, so results do not suffer.
 const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
@@ -93,9 +92,11 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     let data = state.data();
     let mut busy = false;
     for collection in data.collections.all_live() {
-        let linked = collection.index.link(BATCH_SIZE)?;
-        // Once all are linked, checks whether later images have disconnected earlier ones.
-        let is_busy = linked == BATCH_SIZE || collection.index.verify(BATCH_SIZE)? > 0;
+        let mut is_busy = false;
+        for vector in collection.all_vectors() {
+            // Once all are linked, checks whether later images have disconnected earlier ones.
+            is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
+        }
         busy |= is_busy;
         attributes::compact(&collection.attributes);
         // New images are added to the graph even if this fails.
@@ -116,13 +117,14 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
         data.table.insert(keys::cleared(uid), [])?;
         data.collections.cleared(uid);
     }
+    clear_dropped_vectors(&data)?;
     delete_old_removals(&data)?;
     busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
     compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
     Ok(busy)
 }
 
-/// Rebuilds the graph and writes a checkpoint, if they are due. While the disk is full, checkpoints wait.
+/// Rebuilds graphs and writes a checkpoint, if they are due. While the disk is full, checkpoints wait.
 fn rebuild_and_checkpoint(
     state: &Inner,
     data: &Arc<ReplicaData>,
@@ -130,30 +132,49 @@ fn rebuild_and_checkpoint(
     schedule: &mut Schedule,
     is_busy: bool,
 ) -> Result<(), StateError> {
-    if collection.index.needs_rebuild() {
-        // It may take minutes. A stopped replica, an installed snapshot and a deleted collection need none.
+    for vector in collection.all_vectors().iter().filter(|vector| vector.index.needs_rebuild()) {
+        // It may take minutes. A stopped replica, an installed snapshot and what is dropped need none.
         let is_needed = || {
+            let has_vector = |live: Arc<Collection>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
             schedule.stopped.try_recv() == Err(TryRecvError::Empty)
                 && Arc::ptr_eq(data, &state.data())
-                && data.collections.live(collection.uid).is_some()
+                && data.collections.live(collection.uid).is_some_and(has_vector)
         };
-        if !is_needed() || !rebuild(data, collection, is_needed)? {
+        if !is_needed() || !graphs::rebuild(data, collection, &vector.index, is_needed)? {
             return Ok(());
         }
     }
-    let stats = collection.index.stats();
+    let stats = collection.stats();
     // Images that are not checked yet would all be checked again after a restart.
     let is_idle = !is_busy && stats.unindexed == 0 && schedule.last_applied.1.elapsed() >= IDLE_TIME;
     if !checkpoint::is_due(*collection.covered.lock(), stats.graph, is_idle) {
         return Ok(());
     }
     // A graph takes more memory than disk space.
-    let disk_space = data.config.disk_space.check_for_file(collection.index.memory_bytes() as u64);
+    let disk_space = data.config.disk_space.check_for_file(collection.memory_bytes());
     let waited = std::mem::replace(&mut schedule.waits_for_disk, disk_space.is_err());
-    let Err(why) = disk_space else { return write_checkpoint(state, data, collection) };
+    let Err(why) = disk_space else { return graphs::write_checkpoint(state, data, collection) };
     schedule.upkeep = Instant::now() + RETRY_WAIT;
     if !waited {
         tracing::warn!(group = state.group, %why, "no checkpoints until there is room: a restart will take longer");
+    }
+    Ok(())
+}
+
+/// Removes the embeddings of dropped vectors, and the checkpoints that have their graphs.
+fn clear_dropped_vectors(data: &ReplicaData) -> Result<(), StateError> {
+    for entry in data.table.prefix(keys::DROPPED_VECTORS) {
+        let marker = entry?.0;
+        let (uid, vector) = keys::open_dropped_vector(&marker)?;
+        // Waits until the entries that dropped it are applied to the indexes, too.
+        drop(data.apply_lock.lock());
+        for prefix in keys::vector_contents(uid, vector) {
+            data.table.remove_prefix(&prefix)?;
+        }
+        if let Some(collection) = data.collections.live(uid) {
+            graphs::outdate_checkpoint(data, &collection)?;
+        }
+        data.table.remove(marker)?;
     }
     Ok(())
 }
@@ -167,75 +188,4 @@ fn delete_old_removals(data: &ReplicaData) -> Result<(), StateError> {
         batch.remove(entry?.0);
     }
     Ok(data.table.apply(batch)?)
-}
-
-/// Gives up, and returns `false`, once `is_needed` does.
-fn rebuild(data: &ReplicaData, collection: &Collection, is_needed: impl Fn() -> bool) -> Result<bool, StateError> {
-    tracing::info!(collection_uid = collection.uid, "rebuilding the graph without removed images");
-    let may_continue = || {
-        // All graphs still get new images. If that fails, it fails again in the next round, which reports it.
-        data.collections.all_live().iter().for_each(|other| drop(other.index.link(BATCH_SIZE)));
-        is_needed()
-    };
-    if !collection.index.rebuild(may_continue)? {
-        return Ok(false);
-    }
-    REBUILDS.inc();
-    // The old checkpoint must be replaced: its graph contains removed images that the new graph does not know of.
-    collection.covered.lock().count = 0;
-    let stats = collection.index.stats();
-    if stats.graph + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
-        return Ok(true);
-    }
-    // So few images get no new one. The tombstones go last, because a restart needs them as long as it finds the old one.
-    checkpoint::remove(&data.checkpoints, collection.uid)?;
-    *collection.covered.lock() = checkpoint::CheckpointExtent::default();
-    delete_old_tombstones(data, collection)?;
-    Ok(true)
-}
-
-fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
-    let Some(stored) = data.collections.stored(collection.uid) else { return Ok(()) };
-    let started = Instant::now();
-    let export = collection.index.export();
-    // Exported after the graph: a record that is removed from now on leaves a tombstone, which a restart applies to both.
-    let attributes = attributes::export(&collection.attributes, export.watermark);
-    // The graph must not contain records that a crash can still lose.
-    state.store.flush()?;
-    let covered = checkpoint::write(&data.checkpoints, &stored, &export, &attributes)?;
-    *collection.covered.lock() = covered;
-    *state.checkpointed.lock() = Some(Instant::now());
-    CHECKPOINT_SECONDS.observe_duration(started.elapsed());
-    delete_old_tombstones(data, collection)?;
-    tracing::info!(
-        group = state.group,
-        collection_uid = collection.uid,
-        images = covered.count,
-        bytes = export.bytes.len(),
-        attribute_bytes = attributes.len(),
-        attribute_memory = collection.attributes.read().memory_bytes(),
-        took = ?started.elapsed(),
-        "checkpoint written"
-    );
-    Ok(())
-}
-
-/// Removes the tombstones of records that the graph does not hold. If there is a checkpoint, it must be of this graph.
-fn delete_old_tombstones(data: &ReplicaData, collection: &Collection) -> Result<(), StateError> {
-    /// Writes wait while this many are removed.
-    const BATCH: usize = 1_000;
-    let is_obsolete = |key: &u64| !collection.index.is_removed(*key);
-    let mut found = Vec::new();
-    for entry in data.table.prefix(&keys::tombstones(collection.uid)) {
-        found.extend(Some(keys::trailing_key(&entry?.0)?).filter(is_obsolete));
-    }
-    found.chunks(BATCH).try_for_each(|found| {
-        // Applying entries holds this lock from before it stores a tombstone until the index knows of it.
-        let _apply_lock = data.apply_lock.lock();
-        let mut batch = Batch::default();
-        for key in found.iter().filter(|key| is_obsolete(key)) {
-            batch.remove(keys::tombstone(collection.uid, *key));
-        }
-        Ok(data.table.apply(batch)?)
-    })
 }

@@ -4,6 +4,9 @@
 pub(super) mod checkpoint;
 mod checkpoint_store;
 mod compaction;
+pub(super) mod embeddings;
+mod graphs;
+pub(super) mod images;
 pub(super) mod keys;
 pub(super) mod maintenance;
 pub mod offline;

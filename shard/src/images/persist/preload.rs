@@ -48,8 +48,8 @@ pub(in crate::images) fn read(folder: &Path, generation: u64, config: &ImagesCon
     uids.dedup_by_key(|(uid, _)| *uid);
     let restore = |(uid, _)| {
         let found = checkpoint::read(folder, uid).ok()??;
-        let config = config.index(found.collection.as_ref()?);
-        Some(((generation, uid), Collection::restore(uid, config, found).ok()?))
+        let stored = found.collection.clone()?;
+        Some(((generation, uid), Collection::restore(&stored, config, found).ok()?))
     };
     uids.into_iter().filter_map(restore).collect()
 }

@@ -18,7 +18,7 @@ use omma_index::attributes::CountedValue;
 /// Most values that are counted per attribute.
 const MAX_VALUES: usize = 1000;
 /// Most images that one command deletes.
-const MAX_DELETES: usize = 1000;
+pub const MAX_DELETES: usize = 1000;
 
 impl ImageState {
     /// Counts the images of a collection that satisfy `filter`, and how many have each value of `attributes`. For
@@ -45,14 +45,17 @@ impl ImageState {
     /// that are replaced before it is applied.
     pub fn matching(&self, uid: u64, filter: &Filter) -> Result<DeleteRecords, StateError> {
         let (mut read, mut found) = (self.read(uid, None), DeleteRecords::default());
-        // One attempt is enough: the caller counts the remaining images afterwards.
+        // One attempt is enough: nothing is applied between the selection and the view of its records.
         let Some(view) = read.attempt()? else { return Ok(found) };
+        let apply_lock = view.data.apply_lock.lock();
         let (slots, selection) = (view.data.slots(), view.collection.attributes.read().select(filter));
+        let table = view.data.table.view();
+        drop(apply_lock);
         for key in selection.keys() {
             if found.ids.len() == MAX_DELETES {
                 break;
             }
-            let stored = record(&view.data.table, uid, key)?;
+            let stored = record(&table, uid, key)?;
             if let Some(stored) = stored.filter(|stored| slots.is_writable(slot_of(&stored.id))) {
                 found.ids.push(stored.id);
                 found.keys.push(key);

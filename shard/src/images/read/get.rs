@@ -1,27 +1,28 @@
 //! Reads by id.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use omma_common::ids::VectorId;
 use omma_common::slot::slot_of;
 use omma_proto::v1::{AttributeValue, Image};
 
 use crate::format::damaged;
 use crate::group::state_machine::StateError;
 use crate::images::colours::COLOURS;
+use crate::images::persist::images::{ImageFields, Images};
 use crate::images::persist::keys::RecordKey;
-use crate::images::persist::records::{ImageFields, embedding, image, key_of, record, thumbnail};
-use crate::images::replica_data::ReplicaData;
+use crate::images::persist::records::{key_of, record};
 use crate::images::state::ImageState;
-use crate::store::TableView;
 
 /// The stored data of a picture. With these it need not be encoded again.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct StoredPicture {
     /// BLAKE3-256 of its bytes.
-    pub content_digest: Vec<u8>,
-    /// Unit length.
-    pub embedding: Vec<f32>,
+    pub content_digest: Bytes,
+    /// Packed, of unit length.
+    pub embeddings: BTreeMap<VectorId, Bytes>,
     /// Empty if the image has no thumbnail.
     pub thumbnail: Bytes,
     /// Value of the attribute [`COLOURS`]; `None` for images from before this attribute existed.
@@ -49,45 +50,31 @@ impl ImageState {
 
     /// The image with this id; `None` if there is none.
     pub fn get(&self, uid: u64, id: &str, parts: ImageFields) -> Result<Option<Image>, StateError> {
-        let data = self.data();
-        let table = data.table.view();
-        data.collections.to_read(uid)?;
-        let key = key_of(&table, uid, id)?;
-        key.map(|key| image_with_id(&data, &table, uid, (id, key), parts)).transpose()
+        let images = Images::view(&self.data().table, uid)?;
+        key_of(&images.table, uid, id)?.map(|key| image_with_id(&images, id, key, parts)).transpose()
     }
 
-    /// The stored data of a picture; `None` if there is no such image, or if it was put as an embedding.
-    pub fn stored(&self, uid: u64, id: &str) -> Result<Option<StoredPicture>, StateError> {
-        let data = self.data();
-        let table = data.table.view();
-        data.collections.to_read(uid)?;
-        let Some(key) = key_of(&table, uid, id)? else { return Ok(None) };
-        let (record, embedding) = (record(&table, uid, key)?, embedding(&table, uid, key)?);
-        let (Some(mut record), Some(embedding)) = (record, embedding) else { return Ok(None) };
-        if record.content_digest.is_empty() {
-            return Ok(None);
-        }
-        Ok(Some(StoredPicture {
-            content_digest: record.content_digest.into(),
-            embedding,
-            thumbnail: thumbnail(&table, uid, key)?,
-            colours: record.attributes.remove(COLOURS),
+    /// The stored data of an image's picture; `None` unless that has this `content_digest`.
+    pub fn stored(&self, uid: u64, id: &str, content_digest: &[u8]) -> Result<Option<StoredPicture>, StateError> {
+        let images = Images::view(&self.data().table, uid)?;
+        let Some(key) = key_of(&images.table, uid, id)? else { return Ok(None) };
+        let stored = record(&images.table, uid, key)?.filter(|stored| stored.content_digest == content_digest);
+        Ok(stored.map(|stored| images.whole(key, stored)).transpose()?.map(|mut whole| StoredPicture {
+            content_digest: whole.content_digest,
+            embeddings: whole.embeddings,
+            thumbnail: whole.thumbnail,
+            colours: whole.attributes.remove(COLOURS),
         }))
     }
 }
 
-/// The image to which `table` maps this id and key.
+/// The image to which `images` map this id and key.
 pub(super) fn image_with_id(
-    data: &ReplicaData,
-    table: &TableView,
-    uid: u64,
-    (id, key): (&str, RecordKey),
+    images: &Images,
+    id: &str,
+    key: RecordKey,
     parts: ImageFields,
 ) -> Result<Image, StateError> {
-    if let Some(image) = image(table, uid, key, parts)? {
-        return Ok(image);
-    }
-    // This is no damage if the collection was deleted meanwhile: its records are removed one by one.
-    data.collections.to_read(uid)?;
-    Err(damaged(&format!("record of image {id:?}"), "its id points to a record that does not exist"))
+    let missing = || damaged(&format!("record of image {id:?}"), "its id points to a record that does not exist");
+    images.image(key, parts)?.ok_or_else(missing)
 }

@@ -10,8 +10,8 @@ use prost::Message;
 use super::get::image_with_id;
 use super::optimistic::CollectionView;
 use crate::group::state_machine::StateError;
+use crate::images::persist::images::{ImageFields, Images};
 use crate::images::persist::keys::{self, RecordKey};
-use crate::images::persist::records::{ImageFields, image};
 use crate::images::state::ImageState;
 use crate::store::TableView;
 use omma_index::AllowList;
@@ -36,7 +36,7 @@ pub struct ListOptions<'a> {
     /// Most images of the page.
     pub count: usize,
     /// What to return of each image besides its attributes.
-    pub parts: ImageFields,
+    pub parts: ImageFields<'a>,
     /// As in [`ImageState::search_in`].
     pub slots: Option<&'a SlotSet>,
 }
@@ -78,18 +78,17 @@ impl ImageState {
 
 /// Reads ids from the table until the page is full. `None` if the filter excludes too many of them.
 fn by_id(view: &CollectionView<'_>, options: &ListOptions<'_>) -> Result<Option<(Page, bool)>, StateError> {
-    let uid = view.collection.uid;
     let removals = view.data.removals.now();
-    let table = view.data.table.view();
+    let images = Images::view(&view.data.table, view.collection.uid)?;
     let selection = options.filter.map(|filter| view.collection.attributes.read().select(filter));
-    let Some(ids) = ids_in_order(selection.as_ref(), &table, view, options)? else { return Ok(None) };
+    let Some(ids) = ids_in_order(selection.as_ref(), &images.table, view, options)? else { return Ok(None) };
     let (mut page, mut bytes) = (Page::default(), 0);
     for (id, key) in ids {
         page.more = options.is_full(&page, bytes);
         if page.more {
             break;
         }
-        let image = image_with_id(view.data, &table, uid, (&id, key), options.parts)?;
+        let image = image_with_id(&images, &id, key, options.parts)?;
         bytes += image.encoded_len();
         page.images.push(ListedImage { image: Some(image), sort_key: id.into() });
     }
@@ -147,11 +146,11 @@ fn from_index(
         let asked = PageOptions { filter: options.filter, is_wanted, after: &after, count };
         let found = next(&collection.attributes.read(), asked);
         let is_end = found.len() < count;
-        let table = data.table.view();
+        let images = Images::view(&data.table, collection.uid)?;
         for (sort_key, key) in found {
             after.clone_from(&sort_key);
             // A record that is in the index but not in the table is about to be applied.
-            let Some(image) = image(&table, collection.uid, key, options.parts)? else { continue };
+            let Some(image) = images.image(key, options.parts)? else { continue };
             if options.is_full(&page, bytes) {
                 return checked(Page { more: true, ..page });
             }

@@ -1,8 +1,10 @@
 //! Reads of one replica: by id, lists, counts and searches.
 
-mod count;
+pub(super) mod count;
 pub(super) mod expiry;
+mod fusion;
 pub(super) mod get;
+pub(super) mod lacking;
 pub(super) mod list;
 mod optimistic;
 mod per_value;

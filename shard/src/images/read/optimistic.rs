@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use omma_common::ids::VectorId;
 use omma_common::slot::SlotSet;
 use parking_lot::MutexGuard;
 
@@ -10,6 +11,7 @@ use crate::images::collection::Collection;
 use crate::images::replica_data::ReplicaData;
 use crate::images::state::ImageState;
 use crate::images::transfer::slots::Slots;
+use crate::images::vector_index::VectorIndex;
 
 /// Most attempts at one read, if records change during it. The last attempt blocks changes.
 const MAX_ATTEMPTS: usize = 4;
@@ -56,6 +58,18 @@ impl OptimisticRead<'_> {
 }
 
 impl CollectionView<'_> {
+    /// The index of a named vector; `None` if no image here has had it yet. Fails if it is dropped, which a caller with an old
+    /// cluster map cannot know.
+    pub(super) fn vector(&self, id: VectorId) -> Result<Option<Arc<VectorIndex>>, StateError> {
+        let found = self.collection.vector(id);
+        match found.is_none().then(|| self.data.collections.stored(self.collection.uid)).flatten() {
+            Some(stored) if id <= stored.last_vector_id && !stored.vectors.contains_key(&id) => {
+                Err(StateError::VectorDropped)
+            }
+            _ => Ok(found),
+        }
+    }
+
     /// Whether changes wait for this attempt, which is the last one.
     pub(super) fn blocks_changes(&self) -> bool {
         self.apply_lock.is_some()

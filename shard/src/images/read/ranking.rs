@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use omma_common::ids::VectorId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::{SLOTS, SlotSet, slot_of};
 use omma_common::topk::{Ranked, TopK};
@@ -21,18 +22,40 @@ use super::optimistic::CollectionView;
 use super::record_cache::CachedRecord;
 use crate::group::state_machine::StateError;
 use crate::images::colours::without_colours;
+use crate::images::persist::embeddings::EmbeddingPlace;
 use crate::images::persist::keys::{self, RecordKey};
 use crate::images::persist::records::record;
 use crate::images::replica_data::ReplicaData;
 use crate::images::state::ImageState;
+use crate::images::vector_index::VectorIndex;
 use omma_index::attributes::Selection;
-use omma_index::{AllowList, Candidate, SearchOptions, dot};
+use omma_index::{Candidate, SearchOptions, dot};
+
+/// What a query compares with one named vector.
+#[derive(Debug, Clone)]
+pub struct VectorTerm {
+    /// The named vector.
+    pub id: VectorId,
+    /// Of unit length.
+    pub embedding: Vec<f32>,
+    /// Its part in the score of a query of several vectors, 0 to 1.
+    pub weight: f32,
+    /// What counts in such a query as the score of an image that lacks the vector.
+    pub missing_score: f32,
+}
+
+impl VectorTerm {
+    /// The only term of a query.
+    pub fn alone(id: VectorId, embedding: &[f32]) -> [Self; 1] {
+        [Self { id, embedding: embedding.to_vec(), weight: 1.0, missing_score: 0.0 }]
+    }
+}
 
 /// What to search for in a collection.
 #[derive(Debug, Clone, Copy)]
 pub struct ImageQuery<'a> {
-    /// The hits are the images nearest to this embedding of unit length.
-    pub embedding: &'a [f32],
+    /// The hits are the images nearest to these embeddings.
+    pub vectors: &'a [VectorTerm],
     /// Number of hits.
     pub k: usize,
     /// Factor for the number of candidates that a search of the graph keeps. More candidates find more, and take longer.
@@ -48,7 +71,7 @@ pub struct ImageQuery<'a> {
 impl ImageState {
     /// The images that `query` finds in collection `uid`, the nearest first; none if nothing was ever put there. Their
     /// scores are computed from the f32 embeddings, so they are the same on every replica. Fails if the group does not
-    /// serve all slots of `query`.
+    /// serve all slots of `query`, or if one of its vectors is dropped.
     pub fn search_in(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
         let hits = self.search_with_colours(uid, query)?.into_iter();
         Ok(hits.map(|hit| GroupHit { attributes: without_colours(hit.attributes), ..hit }).collect())
@@ -59,7 +82,10 @@ impl ImageState {
         let mut read = self.read(uid, query.slots);
         while let Some(view) = read.attempt()? {
             let mut search = NearestSearch { view: &view, query, removals: 0, raced: false };
-            let best = search.best()?;
+            let best = match query.vectors {
+                [term] => search.best(term, query.k)?,
+                several => search.fused(several)?,
+            };
             let hits = search.hits(best)?;
             if view.is_consistent(search.raced) {
                 return Ok(hits);
@@ -70,10 +96,10 @@ impl ImageState {
 }
 
 /// A candidate with its exact score.
-struct ScoredRecord {
-    key: RecordKey,
-    score: f32,
-    record: Arc<CachedRecord>,
+pub(super) struct ScoredRecord {
+    pub(super) key: RecordKey,
+    pub(super) score: f32,
+    pub(super) record: Arc<CachedRecord>,
 }
 
 impl Ranked for ScoredRecord {
@@ -96,28 +122,31 @@ const MAX_TIED_CANDIDATES: usize = 10_000;
 /// What the index found.
 struct Candidates {
     found: Vec<Candidate>,
+    /// How many the index was asked for.
+    asked: usize,
     /// The records that satisfied the filter, if the search has one.
     selection: Option<Selection>,
 }
 
 /// One attempt at a search for the nearest images.
-struct NearestSearch<'a> {
-    view: &'a CollectionView<'a>,
-    query: &'a ImageQuery<'a>,
+pub(super) struct NearestSearch<'a> {
+    pub(super) view: &'a CollectionView<'a>,
+    pub(super) query: &'a ImageQuery<'a>,
     /// The version of the replica's removals before the latest candidates were found.
-    removals: u64,
+    pub(super) removals: u64,
     /// Whether a record was removed since, so that the record that replaced it may be missing.
-    raced: bool,
+    pub(super) raced: bool,
 }
 
 impl NearestSearch<'_> {
-    /// The best records, the nearest first. Asks the index for more and more candidates until they suffice.
-    fn best(&mut self) -> Result<Vec<ScoredRecord>, StateError> {
-        let mut count = self.query.k;
+    /// The `k` best records by one vector, the nearest first. Asks the index for more and more candidates until they suffice.
+    pub(super) fn best(&mut self, term: &VectorTerm, k: usize) -> Result<Vec<ScoredRecord>, StateError> {
+        let Some(vector) = self.view.vector(term.id)? else { return Ok(Vec::new()) };
+        let mut count = k;
         loop {
             (self.removals, self.raced) = (self.view.data.removals.now(), false);
-            let candidates = self.candidates(count)?;
-            if let Some(best) = self.rank(candidates, count)? {
+            let candidates = self.candidates(&vector, term, count)?;
+            if let Some(best) = self.rank(&vector, term, candidates, k)? {
                 return Ok(best);
             }
             let more = count.saturating_mul(4).max(16);
@@ -126,27 +155,23 @@ impl NearestSearch<'_> {
     }
 
     /// Up to `k` candidates from the index.
-    fn candidates(&self, k: usize) -> Result<Candidates, StateError> {
+    fn candidates(&self, vector: &VectorIndex, term: &VectorTerm, k: usize) -> Result<Candidates, StateError> {
         let (collection, ImageQuery { accuracy, filter, slots, .. }) = (&self.view.collection, *self.query);
         // The coordinator merges the best hits of all groups, and this group has only a part of the images: a hash
         // spreads them evenly over slots. While its index also has images of other slots, the size of that part is
         // unknown.
         let slots = slots.filter(|_| self.view.only.is_none());
         let part = slots.map_or(1.0, |slots| slots.len() as f64 / f64::from(SLOTS));
-        let search = |selection: Option<&Selection>| {
-            let allowed = selection.map(|selection| selection as &dyn AllowList);
-            collection
-                .index
-                .search_with(self.query.embedding, &SearchOptions { k, accuracy, corpus_share: part, allowed })
-        };
+        let options = SearchOptions { k, accuracy, corpus_share: part, allowed: None };
+        let search = |selection: Option<&Selection>| vector.search(&term.embedding, options, selection);
         if let Some(filter) = filter {
             let selection = collection.attributes.read().select(filter);
-            return Ok(Candidates { found: search(Some(&selection))?, selection: Some(selection) });
+            return Ok(Candidates { found: search(Some(&selection))?, asked: k, selection: Some(selection) });
         }
-        let image_count = collection.attributes.read().len();
         let found = search(None)?;
-        if found.len() >= k.min(image_count) || self.view.blocks_changes() {
-            return Ok(Candidates { found, selection: None });
+        let living = |stats: omma_index::IndexStats| (stats.graph + stats.unindexed).saturating_sub(stats.removed);
+        if found.len() >= k || found.len() >= living(vector.index.stats()) || self.view.blocks_changes() {
+            return Ok(Candidates { found, asked: k, selection: None });
         }
         // If very many embeddings are nearly equal, the graph may not be connected, and a search finds only one component.
         // So compare all images.
@@ -155,16 +180,22 @@ impl NearestSearch<'_> {
         // Images that were replaced meanwhile have new records, which `all` lacks.
         let seen: HashSet<RecordKey> = found.iter().map(|candidate| candidate.key).collect();
         found.extend(search(None)?.into_iter().filter(|candidate| !seen.contains(&candidate.key)));
-        Ok(Candidates { found, selection: None })
+        Ok(Candidates { found, asked: k, selection: None })
     }
 
-    /// Ranks up to `count` candidates by their stored embeddings. `None` if the index has more and they are needed: too
+    /// The `k` best candidates by their stored embeddings. `None` if the index has more and they are needed: too
     /// many of these are in slots that are not requested, or even the last one may be as good as a hit.
-    fn rank(&mut self, candidates: Candidates, count: usize) -> Result<Option<Vec<ScoredRecord>>, StateError> {
+    fn rank(
+        &mut self,
+        vector: &VectorIndex,
+        term: &VectorTerm,
+        candidates: Candidates,
+        k: usize,
+    ) -> Result<Option<Vec<ScoredRecord>>, StateError> {
         let CollectionView { data, collection, only, .. } = self.view;
         let (mut in_other_slots, mut errors_are_bounded) = (false, true);
-        let mut top = TopK::new(self.query.k);
-        let Candidates { found: candidates, selection } = candidates;
+        let mut top = TopK::new(k);
+        let Candidates { found: candidates, asked: count, selection } = candidates;
         let is_all = candidates.len() < count;
         let last = candidates.iter().map(|candidate| candidate.score + candidate.error).reduce(f32::min);
         for candidate in candidates {
@@ -172,16 +203,17 @@ impl NearestSearch<'_> {
             if errors_are_bounded && top.floor().is_some_and(|worst| candidate.score + candidate.error < worst) {
                 continue;
             }
-            let key = candidate.key;
-            let Some(record) = data.record_reader.get(collection.uid, key)? else {
-                self.raced |= was_removed(data, key);
+            let key = vector.record_of(candidate.key);
+            let place = EmbeddingPlace { uid: collection.uid, vector: term.id, record: key };
+            let Some(record) = data.record_reader.get(place, candidate.key)? else {
+                self.raced |= was_removed(data, candidate.key);
                 continue;
             };
             if only.as_ref().is_some_and(|only| !only.contains(slot_of(&record.id))) {
                 in_other_slots = true;
                 continue;
             }
-            let score = dot(self.query.embedding, &record.embedding);
+            let score = dot(&term.embedding, &record.embedding);
             // The errors of 8-bit quantization have no strict bound. If one candidate exceeds its stated error, others of
             // this query may, too, and none is skipped any more.
             errors_are_bounded &= (score - candidate.score).abs() <= candidate.error + SUM_TOLERANCE;

@@ -1,11 +1,13 @@
 //! Measures the recall of searches: repeats a query by exact search, and counts what the index missed.
 
+use omma_common::ids::VectorId;
 use omma_common::topk::TopK;
 use omma_proto::internal::v1::GroupHit;
 
 use crate::group::state_machine::StateError;
+use crate::images::persist::embeddings::embeddings_from;
 use crate::images::persist::keys;
-use crate::images::persist::records::{embeddings_from, key_of};
+use crate::images::persist::records::key_of;
 use crate::images::state::ImageState;
 use omma_index::{Candidate, dot};
 
@@ -14,6 +16,8 @@ use omma_index::{Candidate, dot};
 pub struct AnsweredQuery {
     /// The collection.
     pub uid: u64,
+    /// Its named vector.
+    pub vector: VectorId,
     /// Unit length.
     pub query: Vec<f32>,
     /// Number of requested hits.
@@ -46,7 +50,7 @@ impl ImageState {
     ) -> Result<Option<Recall>, StateError> {
         let data = self.data();
         let mut top = TopK::new(answered.k);
-        for (nth, entry) in embeddings_from(&data.table, answered.uid, 0).enumerate() {
+        for (nth, entry) in embeddings_from(&data.table, answered.uid, answered.vector, 0).enumerate() {
             if nth % RECORDS_PER_CHECK == 0 && !may_continue() {
                 return Ok(None);
             }

@@ -10,12 +10,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use omma_common::ids::VectorId;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
 use crate::group::state_machine::StateError;
+use crate::images::persist::embeddings::{EmbeddingPlace, embedding};
 use crate::images::persist::keys::RecordKey;
-use crate::images::persist::records::{embedding, record};
+use crate::images::persist::records::record;
 use crate::store::Table;
 
 /// Bytes that an entry takes besides the id and the embedding: its key and slot, an `Arc`, three allocations.
@@ -31,8 +33,8 @@ pub(in crate::images) struct CachedRecord {
     pub(in crate::images) embedding: Vec<f32>,
 }
 
-/// Id of the reader, uid of the collection, and key of the record.
-type CacheKey = (u64, u64, RecordKey);
+/// Id of the reader, uid of the collection, id of the vector, and key of the embedding.
+type CacheKey = (u64, u64, VectorId, RecordKey);
 
 #[derive(Debug, Clone)]
 struct ByteWeighter;
@@ -69,14 +71,19 @@ pub(in crate::images) struct RecordReader {
 }
 
 impl RecordReader {
-    /// Returns the record under a key. It may have been removed recently.
-    pub(in crate::images) fn get(&self, uid: u64, key: RecordKey) -> Result<Option<Arc<CachedRecord>>, StateError> {
-        let cache_key = (self.id, uid, key);
+    /// Returns a record with its embedding under `key`. It may have been removed recently.
+    pub(in crate::images) fn get(
+        &self,
+        place: EmbeddingPlace,
+        key: RecordKey,
+    ) -> Result<Option<Arc<CachedRecord>>, StateError> {
+        let EmbeddingPlace { uid, vector, .. } = place;
+        let cache_key = (self.id, uid, vector, key);
         if let Some(cached) = self.cache.0.get(&cache_key) {
             return Ok(Some(cached));
         }
-        let Some(embedding) = embedding(&self.table, uid, key)? else { return Ok(None) };
-        let Some(record) = record(&self.table, uid, key)? else { return Ok(None) };
+        let Some(embedding) = embedding(&self.table, uid, vector, key)? else { return Ok(None) };
+        let Some(record) = record(&self.table, uid, place.record)? else { return Ok(None) };
         let record = Arc::new(CachedRecord { id: record.id, embedding });
         self.cache.0.insert(cache_key, record.clone());
         Ok(Some(record))
@@ -97,7 +104,7 @@ mod tests {
         let mut batch = Batch::default();
         let record = StoredRecord { id: format!("{uid}/{key}"), ..StoredRecord::default() };
         batch.insert(keys::record(uid, key), message_with_checksum(&record));
-        batch.insert(keys::embedding(uid, key), with_checksum(&to_bytes(values)));
+        batch.insert(keys::embedding(uid, 1, key), with_checksum(&to_bytes(values)));
         table.apply(batch).unwrap();
     }
 
@@ -111,14 +118,16 @@ mod tests {
         store_record(&one, 2, 5, &[2.0]);
         store_record(&two, 1, 5, &[3.0]);
         let (in_one, in_two) = (cache.reader(&one), cache.reader(&two));
-        let value = |reader: &RecordReader, uid, key| reader.get(uid, key).unwrap().map(|record| record.embedding[0]);
+        let value = |reader: &RecordReader, uid, key| {
+            reader.get(EmbeddingPlace { uid, vector: 1, record: key }, key).unwrap().map(|record| record.embedding[0])
+        };
         for _ in 0..2 {
             assert_eq!(value(&in_one, 1, 5), Some(1.0));
             assert_eq!(value(&in_one, 2, 5), Some(2.0));
             assert_eq!(value(&in_two, 1, 5), Some(3.0));
             assert_eq!(value(&in_two, 2, 5), None);
         }
-        one.remove_prefix(&keys::embedding(1, 5)).unwrap();
+        one.remove_prefix(&keys::embedding(1, 1, 5)).unwrap();
         assert_eq!(value(&in_one, 1, 5), Some(1.0), "read without the store");
     }
 
@@ -131,7 +140,10 @@ mod tests {
         let reader = cache.reader(&table);
         for key in 0..200 {
             store_record(&table, 1, key, &[0.5; 256]);
-            assert_eq!(reader.get(1, key).unwrap().unwrap().id, format!("1/{key}"));
+            assert_eq!(
+                reader.get(EmbeddingPlace { uid: 1, vector: 1, record: key }, key).unwrap().unwrap().id,
+                format!("1/{key}")
+            );
         }
         assert!(cache.0.weight() <= 64 << 10);
         assert!((30..=60).contains(&cache.0.len()), "{} of 1.2 KB in 64", cache.0.len());

@@ -59,7 +59,7 @@ fn recall_counts_missed_images_but_not_later_changes() {
     apply(&state, 1, put(&items));
     let query = unit(&mut rng);
     let hits = state.search(UID, &query, 10, false).unwrap();
-    let answered = AnsweredQuery { uid: UID, query, k: 10, hits, applied: 1 };
+    let answered = AnsweredQuery { uid: UID, vector: 1, query, k: 10, hits, applied: 1 };
     let measured = |answered: &AnsweredQuery| state.recall(answered, || true).unwrap().unwrap();
     assert_eq!(measured(&answered), Recall { expected: 10, found: 10 });
     let mut worse = answered.clone();

@@ -8,6 +8,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::images::command::one_vector;
 
 const WIDE_DIMENSION: usize = 256;
 
@@ -21,15 +22,24 @@ fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: fn(f32, usi
 }
 
 fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
-    let record =
-        |(id, v): &(String, Vec<f32>)| PutRecord { id: id.clone(), embedding: to_bytes(v), ..PutRecord::default() };
+    let record = |(id, v): &(String, Vec<f32>)| PutRecord {
+        id: id.clone(),
+        embeddings: [(1, to_bytes(v))].into(),
+        ..PutRecord::default()
+    };
     let quantization = Quantization::I8.into();
     let records = items.iter().map(record).collect();
     let dimension = WIDE_DIMENSION as u32;
     apply(
         state,
         index,
-        Command::Put(PutRecords { dimension, quantization, records, put_micros: 0, ..Default::default() }),
+        Command::Put(PutRecords {
+            vectors: one_vector(dimension),
+            quantization,
+            records,
+            put_micros: 0,
+            ..Default::default()
+        }),
     );
 }
 

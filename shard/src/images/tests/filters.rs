@@ -16,6 +16,7 @@ use rand::{RngExt, SeedableRng};
 use super::{DIMENSION, UID, apply, open, seed, unit, until};
 use crate::group::state_machine::StateMachine;
 use crate::images::ImageState;
+use crate::images::command::one_vector;
 use crate::random_attributes::{attributes, filter};
 use omma_index::attributes::matches;
 use omma_index::dot;
@@ -30,12 +31,12 @@ const ENTRIES_WITHOUT_TIME: u64 = 100;
 fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
     let record = |(id, v, attributes): &(String, Vec<f32>, Attributes)| PutRecord {
         id: id.clone(),
-        embedding: omma_common::vector::to_bytes(v),
+        embeddings: [(1, omma_common::vector::to_bytes(v))].into(),
         attributes: attributes.clone(),
         ..PutRecord::default()
     };
     let records = items.iter().map(record).collect();
-    Command::Put(PutRecords { dimension: DIMENSION as u32, records, put_micros, ..PutRecords::default() })
+    Command::Put(PutRecords { vectors: one_vector(DIMENSION as u32), records, put_micros, ..PutRecords::default() })
 }
 
 /// A random history and the expected state.

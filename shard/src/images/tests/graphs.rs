@@ -111,7 +111,7 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
         let store = Store::open(dir.path(), 64 << 20).unwrap();
         let data = ReplicaData::open(&store, 1, 0, config).unwrap().open_collections(preloaded).unwrap();
         let collection = data.collections.live(UID).unwrap();
-        let stats = collection.index.stats();
+        let stats = collection.stats();
         assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));
         assert_eq!((stats.graph + stats.unindexed - stats.removed, collection.attributes.read().len()), (2_099, 2_099));
     }
@@ -188,7 +188,8 @@ fn graphs_use_the_quantization_of_the_collection() {
         Command::Put(put) => Command::Put(PutRecords { quantization: quantization.into(), ..put }),
         other => other,
     };
-    let precision = |state: &ImageState| state.data().collections.live(UID).unwrap().index.config().quantization;
+    let precision =
+        |state: &ImageState| state.data().collections.live(UID).unwrap().all_vectors()[0].index.config().quantization;
     let state = open(&dir);
     for (index, chunk) in (1..).zip(items[..2_400].chunks(100)) {
         apply(&state, index, quantized(chunk, Quantization::I8));

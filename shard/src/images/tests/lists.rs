@@ -15,6 +15,8 @@ use rand::{RngExt, SeedableRng};
 use super::filters::History;
 use super::{DIMENSION, UID, apply, open, seed, unit};
 use crate::group::state_machine::StateMachine;
+use crate::images::VectorTerm;
+use crate::images::command::one_vector;
 use crate::images::{ImageQuery, ImageState, ListOptions};
 use crate::random_attributes::filter;
 use omma_index::attributes::matches;
@@ -104,7 +106,9 @@ fn per_value(history: &mut History, state: &ImageState, filter: &Filter, name: &
     let mut values = HitsPerValue::new(most);
     all.retain(|(_, id)| !without.contains(id) && values.try_admit_partial(history.model[*id].1.get(name)));
     let by = GroupHitsBy { attribute: name.to_owned(), max_hits: most as u32, without };
-    let query = ImageQuery { embedding, k: K, accuracy: 1.0, filter: Some(filter), slots: None, attributes: true };
+    let vectors = VectorTerm::alone(1, embedding);
+    let query =
+        ImageQuery { vectors: &vectors, k: K, accuracy: 1.0, filter: Some(filter), slots: None, attributes: true };
     let hits = state.search_per_value(UID, &query, &by).unwrap();
     let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
     assert_eq!(got, all[..K.min(all.len())], "{by:?} {filter:?}");
@@ -125,11 +129,15 @@ fn equals_brute_force_also_after_a_restart() {
 fn put(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
     let record = |i| PutRecord {
         id: format!("i{i:03}"),
-        embedding: omma_common::vector::to_bytes(&unit(rng)),
+        embeddings: [(1, omma_common::vector::to_bytes(&unit(rng)))].into(),
         attributes: BTreeMap::from([("n".to_owned(), AttributeValue { kind: Some(Kind::IntegerValue(n)) })]),
         ..PutRecord::default()
     };
-    Command::Put(PutRecords { dimension: DIMENSION as u32, records: ids.map(record).collect(), ..Default::default() })
+    Command::Put(PutRecords {
+        vectors: one_vector(DIMENSION as u32),
+        records: ids.map(record).collect(),
+        ..Default::default()
+    })
 }
 
 /// All images exist all the time; each is replaced repeatedly.

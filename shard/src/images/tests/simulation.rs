@@ -16,6 +16,7 @@ use rand::{RngExt, SeedableRng};
 use super::WITH_EMBEDDING;
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::encode;
+use crate::images::command::one_vector;
 use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 use omma_index::Quantization;
@@ -60,11 +61,11 @@ impl Log {
                     log.model.extend(items.iter().cloned());
                     let record = |(id, v): (String, Vec<f32>)| PutRecord {
                         id,
-                        embedding: omma_common::vector::to_bytes(&v),
+                        embeddings: [(1, omma_common::vector::to_bytes(&v))].into(),
                         ..PutRecord::default()
                     };
                     let records = items.into_iter().map(record).collect();
-                    Command::Put(PutRecords { dimension: DIMENSION as u32, records, ..PutRecords::default() })
+                    Command::Put(PutRecords { vectors: one_vector(DIMENSION as u32), records, ..PutRecords::default() })
                 }
             };
             log.commands.push(encode(&format!("r{request}"), UID, command));

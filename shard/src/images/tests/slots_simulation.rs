@@ -22,7 +22,9 @@ use rand::{RngExt, SeedableRng};
 use super::WITH_EMBEDDING;
 use super::simulation::{DIMENSION, Replica, UID, vector};
 use crate::group::state_machine::StateMachine;
+use crate::images::VectorTerm;
 use crate::images::apply::command::encode;
+use crate::images::command::one_vector;
 use crate::images::move_steps::{MoveAction, MoveSide, next_action};
 use crate::images::read::ranking::ImageQuery;
 use crate::images::transfer::slots::{slot_ranges, slot_set};
@@ -105,11 +107,11 @@ impl World {
     fn fill_other(&mut self) {
         let mut record = |i| PutRecord {
             id: format!("i{i}"),
-            embedding: omma_common::vector::to_bytes(&vector(&mut self.rng)),
+            embeddings: [(1, omma_common::vector::to_bytes(&vector(&mut self.rng)))].into(),
             ..Default::default()
         };
         let records = (0..IDS).map(&mut record).collect();
-        let put = PutRecords { dimension: DIMENSION as u32, records, ..Default::default() };
+        let put = PutRecords { vectors: one_vector(DIMENSION as u32), records, ..Default::default() };
         self.groups[0].propose(encode("", OTHER, Command::Put(put)));
     }
 
@@ -158,14 +160,14 @@ impl World {
                 Some(_) => {
                     let record = |(id, v): &(String, Option<Vec<f32>>)| PutRecord {
                         id: id.clone(),
-                        embedding: omma_common::vector::to_bytes(v.as_ref().unwrap()),
+                        embeddings: [(1, omma_common::vector::to_bytes(v.as_ref().unwrap()))].into(),
                         // Some images are always the same picture, which is encoded again.
                         content_digest: if id.len() % 2 == 0 { vec![7].into() } else { Default::default() },
                         reencoded: true,
                         ..Default::default()
                     };
                     Command::Put(PutRecords {
-                        dimension: DIMENSION as u32,
+                        vectors: one_vector(DIMENSION as u32),
                         records: items.iter().map(record).collect(),
                         ..Default::default()
                     })
@@ -221,7 +223,8 @@ impl World {
             let embedding = &[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0];
             let k = self.rng.random_range(1..IDS as usize);
             let slots = Some(&asked);
-            let query = |k| ImageQuery { embedding, k, accuracy: 1.0, filter: None, slots, attributes: false };
+            let vectors = VectorTerm::alone(1, embedding);
+            let query = |k| ImageQuery { vectors: &vectors, k, accuracy: 1.0, filter: None, slots, attributes: false };
             let Ok(hits) = state.search_in(UID, &query(IDS as usize)) else { return };
             let few = state.search_in(UID, &query(k)).unwrap();
             assert_eq!(few[..], hits[..k.min(hits.len())], "the best of few are the best of all");

@@ -8,12 +8,11 @@ use omma_proto::internal::v1::{BackupRecord, BeginGroupBackupResponse, ReadGroup
 use parking_lot::Mutex;
 use prost::Message;
 
-use crate::format::damaged;
 use crate::group::state_machine::StateError;
+use crate::images::persist::images::Images;
 use crate::images::persist::keys::RecordKey;
-use crate::images::persist::records::{put_record, records_from};
+use crate::images::persist::records::records_from;
 use crate::images::state::ImageState;
-use crate::store::TableView;
 
 /// A backup snapshot that is not read for this long is dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,7 +21,7 @@ const MAX_SNAPSHOTS: usize = 8;
 
 struct OpenSnapshot {
     uid: u64,
-    table: TableView,
+    images: Images,
     last_used: Instant,
     /// Its last page was read. It only stays in case that answer was lost.
     finished: bool,
@@ -50,8 +49,8 @@ impl ImageState {
         let data = self.data();
         // Stops apply, so that index, count and records match.
         let _apply_lock = data.apply_lock.lock();
-        data.collections.to_read(uid)?;
-        let image_count = data.collections.stored(uid).map_or(0, |stored| stored.image_count);
+        let images = Images::view(&data.table, uid)?;
+        let image_count = images.collection.image_count;
         self.inner.backup_snapshots.drop_idle();
         let mut open = self.inner.backup_snapshots.0.lock();
         if !has_room(&open, uid) {
@@ -61,10 +60,7 @@ impl ImageState {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let backup_id = rand::random_range(1..u64::MAX);
-        open.insert(
-            backup_id,
-            OpenSnapshot { uid, table: data.table.view(), last_used: Instant::now(), finished: false },
-        );
+        open.insert(backup_id, OpenSnapshot { uid, images, last_used: Instant::now(), finished: false });
         Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index: data.applied(), image_count })
     }
 
@@ -78,17 +74,16 @@ impl ImageState {
         budget: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
         self.data().collections.to_read(uid)?;
-        let table = {
+        let images = {
             let mut open = self.inner.backup_snapshots.0.lock();
             let snapshot = open.get_mut(&id).filter(|open| open.uid == uid).ok_or(StateError::BackupExpired)?;
             snapshot.last_used = Instant::now();
-            snapshot.table.clone()
+            snapshot.images.clone()
         };
         let (mut page, mut bytes) = (ReadGroupBackupResponse::default(), 0);
-        for entry in records_from(&table, uid, after.saturating_add(1)) {
+        for entry in records_from(&images.table, uid, after.saturating_add(1)) {
             let (key, stored) = entry?;
-            let record = put_record(&table, uid, key, stored)?;
-            let record = record.ok_or_else(|| damaged("record", "it has no embedding"))?;
+            let record = images.whole(key, stored)?;
             bytes += record.encoded_len();
             if bytes > budget && !page.records.is_empty() {
                 return Ok(page);
@@ -113,12 +108,17 @@ mod tests {
     use rand::{RngExt, SeedableRng};
 
     use super::*;
+    use crate::images::command::one_vector;
     use crate::images::tests::{DIMENSION, UID, apply, open, seed, unit};
 
     fn put(rng: &mut StdRng, n: u64) -> Command {
         let embedding = omma_common::vector::to_bytes(&unit(rng));
-        let record = PutRecord { id: format!("i{n}"), embedding, ..PutRecord::default() };
-        Command::Put(PutRecords { dimension: DIMENSION as u32, records: vec![record], ..PutRecords::default() })
+        let record = PutRecord { id: format!("i{n}"), embeddings: [(1, embedding)].into(), ..PutRecord::default() };
+        Command::Put(PutRecords {
+            vectors: one_vector(DIMENSION as u32),
+            records: vec![record],
+            ..PutRecords::default()
+        })
     }
 
     fn read_all(

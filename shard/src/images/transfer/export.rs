@@ -5,7 +5,9 @@
 //! stores the end with the records. So the process that copies the batches needs no state.
 
 use omma_common::slot::{SlotSet, slot_of};
-use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};
+use omma_proto::internal::v1::{
+    ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection, VectorSet,
+};
 use prost::Message;
 
 use super::slots::slot_set;
@@ -13,8 +15,9 @@ use crate::format::open;
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::slot_of_part;
 use crate::images::apply::outcomes;
+use crate::images::persist::images::Images;
 use crate::images::persist::keys::{self, RecordKey};
-use crate::images::persist::records::{put_record, records_from};
+use crate::images::persist::records::records_from;
 use crate::images::replica_data::ReplicaData;
 use crate::images::state::ImageState;
 
@@ -142,7 +145,7 @@ impl ChangeReader<'_> {
             }
             (self.at.records, self.at.key) = (true, start);
         }
-        let done = self.records(collection)?;
+        let done = self.records(uid)?;
         if done {
             self.at = SlotCursor { collection_uid: uid + 1, records: false, key: start, ..self.at };
         }
@@ -165,9 +168,14 @@ impl ChangeReader<'_> {
         Ok(true)
     }
 
-    fn records(&mut self, collection: &StoredCollection) -> Result<bool, StateError> {
-        let StoredCollection { uid, dimension, quantization, .. } = *collection;
-        for (scanned, entry) in records_from(&self.data.table, uid, self.at.key + 1).enumerate() {
+    fn records(&mut self, uid: u64) -> Result<bool, StateError> {
+        let images = match Images::view(&self.data.table, uid) {
+            // The next pass says so.
+            Err(StateError::Dropped) => return Ok(true),
+            images => images?,
+        };
+        let StoredCollection { last_vector_id: last_id, quantization, ref vectors, .. } = images.collection;
+        for (scanned, entry) in records_from(&images.table, uid, self.at.key + 1).enumerate() {
             let (key, stored) = entry?;
             if keys::index_of(key) > self.at.until {
                 break;
@@ -175,12 +183,11 @@ impl ChangeReader<'_> {
             if self.is_full() || scanned == MAX_SCANNED {
                 return Ok(false);
             }
-            // A record that is removed at this moment is recorded as removed, or has a newer key.
-            if self.leaving.contains(slot_of(&stored.id))
-                && let Some(record) = put_record(&self.data.table, uid, key, stored)?
-            {
+            if self.leaving.contains(slot_of(&stored.id)) {
+                let record = images.whole(key, stored)?;
                 self.bytes += record.encoded_len();
-                (self.uid, self.batch.dimension, self.batch.quantization) = (uid, dimension, quantization);
+                (self.uid, self.batch.quantization) = (uid, quantization);
+                self.batch.vectors.get_or_insert_with(|| VectorSet { last_id, vectors: vectors.clone() });
                 // An earlier pass may have sent the same picture before it was encoded again. The target would keep that.
                 if self.at.index > 0 {
                     self.batch.removed_ids.push(record.id.clone());

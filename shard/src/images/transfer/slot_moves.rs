@@ -48,9 +48,10 @@ impl PendingChanges<'_> {
         index: u64,
         import: ImportRecords,
     ) -> Result<ImageOutcome, StateError> {
-        let ImportRecords { move_id, from, to, dropped_uids, removed_ids, dimension, quantization, records, outcomes } =
+        let ImportRecords { move_id, from, to, dropped_uids, removed_ids, vectors, quantization, records, outcomes } =
             import;
-        let (Some(from), Some(to), false) = (from, to, is_malformed(dimension, &records)) else {
+        let vectors = vectors.unwrap_or_default();
+        let (Some(from), Some(to), false) = (from, to, is_malformed(&vectors, &records)) else {
             return Ok(refused(ImageRefusal::Invalid));
         };
         let Some(arriving) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
@@ -64,13 +65,10 @@ impl PendingChanges<'_> {
         for id in removed_ids.into_iter().filter(|id| arriving.contains(slot_of(id))) {
             self.delete_id(uid, id)?;
         }
-        if !records.is_empty() {
-            let collection = self.collection_mut(uid, dimension, quantization);
-            if !collection.dropped && collection.dimension == dimension {
-                let ours = |id: &str| arriving.contains(slot_of(id));
-                for (position, record) in records.into_iter().enumerate().filter(|(_, record)| ours(&record.id)) {
-                    self.put_record(uid, keys::record_key(index, position), record, 0)?;
-                }
+        if !records.is_empty() && self.set_vectors(uid, &vectors, quantization).is_ok() {
+            let ours = |id: &str| arriving.contains(slot_of(id));
+            for (position, record) in records.into_iter().enumerate().filter(|(_, record)| ours(&record.id)) {
+                self.put_record(uid, keys::record_key(index, position), record, 0)?;
             }
         }
         for (position, outcome) in (1..).zip(outcomes) {

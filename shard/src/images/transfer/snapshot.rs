@@ -15,15 +15,18 @@ use prost::Message;
 use crate::format::{message_with_checksum, open, with_checksum};
 use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::images::apply::outcomes;
+use crate::images::apply::state_machine::emptied;
+use crate::images::persist::embeddings::EmbeddingPlace;
+use crate::images::persist::images::Images;
 use crate::images::persist::keys;
-use crate::images::persist::records::{count_record, embedding_bytes, records_from, thumbnail, write_record};
+use crate::images::persist::records::{count_record, records_from, thumbnail, write_record};
 use crate::images::replica_data::ReplicaData;
 use crate::store::{Batch, Table, TableView};
 
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 /// Approximate size of a chunk, which has whole items. It is smaller in tests, so that little data still makes many chunks.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
-/// Each record takes three entries, or four with a thumbnail.
+/// Each record mostly takes three or four entries.
 const ENTRIES_PER_BATCH: usize = 768;
 
 fn damaged(reason: impl Into<String>) -> StateError {
@@ -34,13 +37,13 @@ fn damaged(reason: impl Into<String>) -> StateError {
 pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
     let table = data.table.view();
     let (collections, slots) = (data.collections.all_stored(), data.slots());
-    let live: Vec<u64> = collections.iter().filter(|c| !c.dropped).map(|c| c.uid).collect();
+    let live: Vec<_> = collections.iter().filter(|c| !c.dropped).cloned().collect();
     let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
     let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
     let removals = slots.current_move.as_ref().map(|m| removals(&table, m.move_id)).into_iter().flatten();
     let (applied_index, slots) = (data.applied(), Some(slots.to_stored()));
     let start = Item::Start(SnapshotStart { format: FORMAT, applied_index, collections, slots });
-    let records = live.into_iter().flat_map(move |uid| records(&table, uid));
+    let records = live.into_iter().flat_map(move |collection| records(Images { table: table.clone(), collection }));
     let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(removals).chain(records);
     let (mut sent, mut ended) = (0, false);
     Box::new(std::iter::from_fn(move || {
@@ -63,13 +66,12 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
 }
 
 /// The live records of a collection.
-fn records(table: &TableView, uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
-    let view = table.clone();
-    records_from(table, uid, 0).map(move |entry| {
+fn records(images: Images) -> impl Iterator<Item = Result<Item, StateError>> + Send {
+    let uid = images.collection.uid;
+    records_from(&images.table, uid, 0).map(move |entry| {
         let (key, record) = entry?;
-        let embedding = embedding_bytes(&view, uid, key)?.ok_or_else(|| damaged("a record has no embedding"))?;
-        let thumbnail = thumbnail(&view, uid, key)?;
-        Ok(Item::Record(SnapshotRecord { collection_uid: uid, key, record: Some(record), embedding, thumbnail }))
+        let (embeddings, thumbnail) = (images.embeddings(key)?, thumbnail(&images.table, uid, key)?);
+        Ok(Item::Record(SnapshotRecord { collection_uid: uid, key, record: Some(record), embeddings, thumbnail }))
     })
 }
 
@@ -154,18 +156,23 @@ impl Receiver {
             self.move_id = slots.r#move.as_ref().map_or(0, |m| m.move_id);
             self.batch.insert(keys::SLOTS, message_with_checksum(slots));
         }
-        let emptied =
-            |c: StoredCollection| StoredCollection { image_count: 0, digest: Bytes::new(), thumbnail_bytes: 0, ..c };
+        let emptied = |c: StoredCollection| {
+            let vectors = c.vectors.iter().map(|(id, vector)| (*id, emptied(vector))).collect();
+            StoredCollection { image_count: 0, digest: Bytes::new(), thumbnail_bytes: 0, vectors, ..c }
+        };
         self.collections = start.collections.into_iter().map(|c| (c.uid, emptied(c))).collect();
         Ok(())
     }
 
     fn record(&mut self, item: SnapshotRecord) -> Result<(), StateError> {
-        let SnapshotRecord { collection_uid: uid, key, record, embedding, thumbnail } = item;
+        let SnapshotRecord { collection_uid: uid, key, record, embeddings, thumbnail } = item;
         let collection = self.collections.get_mut(&uid).ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
         count_record(collection, &record, 1);
-        write_record(&mut self.batch, uid, key, &record, &embedding, &thumbnail);
+        write_record(&mut self.batch, uid, key, &record, &thumbnail);
+        for (vector, embedding) in embeddings {
+            EmbeddingPlace { uid, vector, record: key }.write(&mut self.batch, collection, &embedding);
+        }
         self.received += 1;
         Ok(())
     }

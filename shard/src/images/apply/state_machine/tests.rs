@@ -1,7 +1,9 @@
-use omma_proto::internal::v1::{DeleteRecords, DropRecords};
+use omma_proto::internal::v1::{DeleteRecords, DropRecords, PutRecord, PutRecords};
+use omma_proto::v1::PutEffect;
 
 use super::*;
 use crate::images::ImagesConfig;
+use crate::images::command::one_vector;
 use crate::store::Store;
 
 /// An empty state: everything is in the pending changes.
@@ -17,11 +19,11 @@ fn put(request_id: &str, ids: &[&str], x: f32) -> Bytes {
         .iter()
         .map(|id| PutRecord {
             id: (*id).to_owned(),
-            embedding: omma_common::vector::to_bytes(&[x, 0.0]),
+            embeddings: [(1, omma_common::vector::to_bytes(&[x, 0.0]))].into(),
             ..PutRecord::default()
         })
         .collect();
-    let command = Some(Command::Put(PutRecords { dimension: 2, records, ..PutRecords::default() }));
+    let command = Some(Command::Put(PutRecords { vectors: one_vector(2), records, ..PutRecords::default() }));
     ImageCommand { request_id: request_id.to_owned(), request_scope: 0, collection_uid: 1, command }
         .encode_to_vec()
         .into()
@@ -56,12 +58,12 @@ fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
     let mut effect = |index, x: f32, reencoded| {
         let record = PutRecord {
             id: "a".into(),
-            embedding: omma_common::vector::to_bytes(&[x, 0.0]),
+            embeddings: [(1, omma_common::vector::to_bytes(&[x, 0.0]))].into(),
             content_digest: vec![7].into(),
             reencoded,
             ..PutRecord::default()
         };
-        let put = Command::Put(PutRecords { dimension: 2, records: vec![record], ..PutRecords::default() });
+        let put = Command::Put(PutRecords { vectors: one_vector(2), records: vec![record], ..PutRecords::default() });
         run(&mut p, index, &crate::images::apply::command::encode("", 1, put)).effects().next()
     };
     assert_eq!(effect(1, 1.0, false), Some(PutEffect::Created));
@@ -70,7 +72,7 @@ fn a_picture_replaces_itself_only_when_it_was_encoded_again() {
     assert_eq!(effect(4, -1.0, true), Some(PutEffect::Unchanged));
     let ((uid, key), stored) = p.records.iter().find_map(|(at, changed)| Some((*at, changed.as_ref()?))).unwrap();
     let (id, content_digest) = (stored.stored.id.clone(), stored.stored.content_digest.clone());
-    let record = PutRecord { id, content_digest, embedding: stored.embedding.clone(), ..PutRecord::default() };
+    let record = PutRecord { id, content_digest, ..PutRecord::default() };
     let digest = digest::to_bytes(digest::of(uid, key, &record));
     assert_eq!(stored.stored.record_digest, digest, "`reencoded` is no part of the record");
     assert_eq!(p.collections[&1].image_count, 1);
@@ -83,13 +85,13 @@ fn a_new_thumbnail_replaces_another_or_none() {
     let mut effect = |index, thumbnail: &'static str| {
         let record = PutRecord {
             id: "a".into(),
-            embedding: omma_common::vector::to_bytes(&[1.0, 0.0]),
+            embeddings: [(1, omma_common::vector::to_bytes(&[1.0, 0.0]))].into(),
             content_digest: vec![7].into(),
             thumbnail: thumbnail.into(),
             reencoded: true,
             ..PutRecord::default()
         };
-        let put = Command::Put(PutRecords { dimension: 2, records: vec![record], ..PutRecords::default() });
+        let put = Command::Put(PutRecords { vectors: one_vector(2), records: vec![record], ..PutRecords::default() });
         run(&mut p, index, &crate::images::apply::command::encode("", 1, put)).effects().next()
     };
     assert_eq!(effect(1, ""), Some(PutEffect::Created));
@@ -149,8 +151,9 @@ fn records_count_only_once_they_are_stored() {
     let (_dir, data) = empty();
     let mut p = PendingChanges::new(&data);
     run(&mut p, 1, &put("", &["a", "b"], 1.0));
-    insert_into_indexes(&data, &p.collections, &p.records).unwrap();
-    assert_eq!(data.collections.live(1).unwrap().index.unindexed(), 2);
+    insert_attributes(&data, &p.collections, &p.records);
+    insert_embeddings(&data, &p.collections, &p.embeddings).unwrap();
+    assert_eq!(data.collections.live(1).unwrap().stats().unindexed, 2);
     assert_eq!(data.collections.stored(1).unwrap().image_count, 0);
     assert_eq!(data.collections.digest(&HashMap::new()), digest::Digest::default());
 }
@@ -163,8 +166,12 @@ fn malformed_commands_are_refused() {
     assert_eq!(run(&mut p, 2, &Bytes::new()).refusal(), ImageRefusal::Invalid);
     run(&mut p, 3, &put("", &["a"], 1.0));
     let other = PutRecords {
-        dimension: 1,
-        records: vec![PutRecord { id: "a".into(), embedding: vec![0; 4].into(), ..PutRecord::default() }],
+        vectors: one_vector(1),
+        records: vec![PutRecord {
+            id: "a".into(),
+            embeddings: [(1, vec![0; 4].into())].into(),
+            ..PutRecord::default()
+        }],
         ..PutRecords::default()
     };
     let wrong = ImageCommand { collection_uid: 1, command: Some(Command::Put(other)), ..ImageCommand::default() };

@@ -58,7 +58,14 @@ impl World {
             });
         }
         let next_node = nodes.len() as u64 + 1;
-        let form = FormCluster { cluster_id: "c".into(), nodes, groups: placed, encoder_space: None, feature_level: 0 };
+        let form = FormCluster {
+            cluster_id: "c".into(),
+            nodes,
+            groups: placed,
+            encoder_space: None,
+            feature_level: 0,
+            default_model: "m".into(),
+        };
         let mut world = Self {
             rng,
             metadata: Metadata::default(),

@@ -1,0 +1,145 @@
+//! Shows, pauses, resumes and cancels jobs. The metadata have all that is known of them; shard nodes do their work.
+
+use std::time::{Duration, SystemTime};
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::METADATA_GROUP;
+use omma_common::session::Session;
+use omma_proto::internal::v1::job_entry::Work;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{JobEntry, JobPart, MetadataRefusal, RequestIdentity, SetJobState};
+use omma_proto::v1::{self as pb, JobKind, JobState};
+
+use super::propose::{other_refusal, propose};
+use super::request_id::identity;
+use super::validate;
+use crate::access::{Role, Scope};
+use crate::context::Context;
+
+pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
+    let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
+    name.iter().try_for_each(|name| validate::collection_name("collection", name))?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let mut only = None;
+    if let Some(scope) = name.map(Scope::CollectionOrAlias) {
+        context.authorise(&scope)?;
+        only = Some(context.collection(scope).await?.entry.uid);
+    }
+    let is_shown =
+        |job: &&JobEntry| only.is_none_or(|uid| uid == job.collection_uid) && context.caller.may_see(&job.collection);
+    Ok(pb::ListJobsResponse { jobs: map.jobs.iter().rev().filter(is_shown).map(|job| shown(job, map.epoch)).collect() })
+}
+
+pub(super) async fn get(context: Context, request: pb::GetJobRequest) -> Result<pb::GetJobResponse, ApiError> {
+    Ok(pb::GetJobResponse { job: Some(read(&context, request.job_id).await?) })
+}
+
+pub(super) async fn pause(context: Context, request: pb::PauseJobRequest) -> Result<pb::PauseJobResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    Ok(pb::PauseJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Paused).await?) })
+}
+
+pub(super) async fn resume(context: Context, request: pb::ResumeJobRequest) -> Result<pb::ResumeJobResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    Ok(pb::ResumeJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Running).await?) })
+}
+
+pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> Result<pb::CancelJobResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    Ok(pb::CancelJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Cancelled).await?) })
+}
+
+/// The job as it is now. For the caller, those of other collections do not exist.
+pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError> {
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let job = map.jobs.iter().find(|job| job.id == id && context.caller.may_see(&job.collection));
+    job.map(|job| shown(job, map.epoch)).ok_or_else(|| not_found(id))
+}
+
+fn not_found(id: u64) -> ApiError {
+    ApiError::new(
+        Reason::JobNotFound,
+        format!("there is no job {id}: it may have ended long ago, or with its collection"),
+    )
+}
+
+async fn set_state(
+    context: &Context,
+    identity: &RequestIdentity,
+    job_id: u64,
+    state: JobState,
+) -> Result<pb::Job, ApiError> {
+    if read(context, job_id).await?.kind() != JobKind::DeleteMatching {
+        context.caller.check_role(Role::Admin)?;
+    }
+    let set = SetJobState { job_id, state: state.into(), time: Some(SystemTime::now().into()) };
+    match propose(context, Some(identity), Command::SetJobState(set)).await? {
+        Ok(_) => read(context, job_id).await,
+        Err(MetadataRefusal::JobNotFound) => Err(not_found(job_id)),
+        Err(MetadataRefusal::JobEnded) => Err(ApiError::new(Reason::JobEnded, format!("job {job_id} has ended"))),
+        Err(other) => Err(other_refusal(other)),
+    }
+}
+
+/// Adds up the parts of a job. `epoch` is that of the cluster map.
+fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
+    let mut session = Session::default();
+    session.require(METADATA_GROUP, epoch);
+    job.parts
+        .iter()
+        .filter(|part| part.group_id != 0)
+        .for_each(|part| session.require(part.group_id, part.applied_index));
+    let sum = |count: fn(&JobPart) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
+    let is_running = job.state() == JobState::Running;
+    let working = job.parts.iter().filter(|part| is_running && !part.finished);
+    let (remaining_count, images_per_second) =
+        (sum(|part| part.remaining_count), working.fold(0.0, |sum, part| sum + part.images_per_second));
+    // Until all groups have reported, nobody knows how much there is to do.
+    let is_known = job.parts.iter().all(|part| part.group_id != 0);
+    let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second).ok().filter(|_| is_known);
+    let problem = job.parts.iter().find(|part| is_running && !part.problem.is_empty());
+    let kind = match job.work {
+        Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
+        Some(Work::FillVector(_)) => JobKind::FillVector,
+        None => JobKind::Unspecified,
+    };
+    pb::Job {
+        job_id: job.id,
+        collection: job.collection.clone(),
+        kind: kind.into(),
+        vector: job.vector.clone(),
+        state: job.state,
+        done_count: job.done_count,
+        remaining_count,
+        skipped_count: sum(|part| part.skipped_count),
+        images_per_second,
+        time_left: time_left.and_then(|left| left.try_into().ok()),
+        create_time: job.create_time,
+        end_time: job.end_time,
+        problem: problem.map(|part| format!("shard group {}: {}", part.group_id, part.problem)).unwrap_or_default(),
+        session_token: Some(session.to_token()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_left_follows_from_the_groups_that_still_work() {
+        let part = |group_id, remaining_count, images_per_second| JobPart {
+            group_id,
+            remaining_count,
+            images_per_second,
+            finished: remaining_count == 0,
+            ..JobPart::default()
+        };
+        let left = |state: JobState, parts| {
+            shown(&JobEntry { state: state.into(), parts, ..JobEntry::default() }, 1).time_left
+        };
+        let parts = vec![part(1, 30, 2.0), part(2, 10, 2.0), part(3, 0, 9.0)];
+        assert_eq!(left(JobState::Running, parts.clone()).unwrap().seconds, 10);
+        assert_eq!(left(JobState::Paused, parts), None);
+        assert_eq!(left(JobState::Running, vec![part(1, 30, 2.0), part(0, 0, 0.0)]), None);
+    }
+}

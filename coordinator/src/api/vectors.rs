@@ -1,0 +1,100 @@
+//! Adds named vectors to collections, and drops them.
+
+use std::time::SystemTime;
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::MAX_VECTORS;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::v1 as pb;
+
+use super::collections::change;
+use super::propose::other_refusal;
+use super::request_id::identity;
+use super::validate;
+use crate::context::Context;
+
+/// The error for a client who wanted to change the vectors of `collection`.
+pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
+    let (reason, problem) = match refusal {
+        MetadataRefusal::VectorNotFound => (Reason::VectorNotFound, "has no vector of this name"),
+        MetadataRefusal::VectorExists => (
+            Reason::VectorExists,
+            "has a vector of this name or this model already, with other settings: drop it first",
+        ),
+        MetadataRefusal::VectorInUse => (
+            Reason::VectorInUse,
+            "searches by this vector, and no other model is ready to take over: wait for its job, or choose another default",
+        ),
+        MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
+        MetadataRefusal::TooManyVectors => {
+            let problem = format!("is one too many: a collection has at most {MAX_VECTORS}");
+            return ApiError::field("vector", problem).with_limit("vectors", MAX_VECTORS);
+        }
+        other => return other_refusal(other),
+    };
+    ApiError::new(reason, format!("collection {collection:?} {problem}")).with("collection", collection)
+}
+
+/// The vectors of a new collection, checked and completed.
+pub(super) async fn of_new_collection(
+    context: &Context,
+    vectors: Vec<pb::NewVector>,
+    vector_space: Option<pb::VectorSpace>,
+    without_thumbnails: bool,
+) -> Result<Vec<pb::NewVector>, ApiError> {
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    if vectors.is_empty() {
+        let no_model =
+            || ApiError::new(Reason::NoEncoder, "the cluster has no model: give the collection a vector_space");
+        let vector_space = Some(vector_space.or_else(|| map.encoder_space.clone()).ok_or_else(no_model)?);
+        return Ok(vec![validate::new_vector("", pb::NewVector { vector_space, ..Default::default() }, &map.models)?]);
+    }
+    if vector_space.is_some() {
+        return Err(ApiError::field("vector_space", "cannot be combined with vectors"));
+    }
+    validate::count("vectors", vectors.len(), "vectors", MAX_VECTORS)?;
+    let mut checked: Vec<pb::NewVector> = Vec::new();
+    for (i, new) in vectors.into_iter().enumerate() {
+        let path = format!("vectors[{i}].");
+        let new = validate::new_vector(&path, new, &map.models)?;
+        check_can_follow(&path, &new, without_thumbnails)?;
+        if checked.iter().any(|other| other.name == new.name || (other.model == new.model && !new.model.is_empty())) {
+            return Err(ApiError::field(format!("vectors[{i}]"), "has the name or the model of an earlier one"));
+        }
+        checked.push(new);
+    }
+    Ok(checked)
+}
+
+fn check_can_follow(path: &str, new: &pb::NewVector, without_thumbnails: bool) -> Result<(), ApiError> {
+    let problem = "needs thumbnails to compute the vector from, and the collection keeps none";
+    if new.background && without_thumbnails {
+        Err(ApiError::field(format!("{path}background"), problem))
+    } else {
+        Ok(())
+    }
+}
+
+pub(super) async fn add(context: Context, request: pb::AddVectorRequest) -> Result<pb::AddVectorResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    let name = request.collection;
+    validate::collection_name("collection", &name)?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let new = request.vector.ok_or_else(|| ApiError::field("vector", "must be set"))?;
+    let new = validate::new_vector("vector.", new, &map.models)?;
+    check_can_follow("vector.", &new, map.collections.get(&name).is_some_and(|c| c.entry.without_thumbnails))?;
+    let add = node::AddVector { collection: name.clone(), vector: Some(new), time: Some(SystemTime::now().into()) };
+    let done = change(&context, &identity, &name, Command::AddVector(add)).await?;
+    Ok(pb::AddVectorResponse { collection: Some(done.collection), job_id: done.job_id })
+}
+
+pub(super) async fn drop(context: Context, request: pb::DropVectorRequest) -> Result<pb::DropVectorResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    let pb::DropVectorRequest { collection: name, vector, request_id: _ } = request;
+    validate::collection_name("collection", &name)?;
+    validate::collection_name("vector", &vector)?;
+    let drop = node::DropVector { collection: name.clone(), vector, time: Some(SystemTime::now().into()) };
+    let done = change(&context, &identity, &name, Command::DropVector(drop)).await?;
+    Ok(pb::DropVectorResponse { collection: Some(done.collection) })
+}

@@ -1,0 +1,80 @@
+//! Calls about named vectors and jobs, which are repeated until they have an outcome.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use omma_proto::v1::job_service_client::JobServiceClient;
+use omma_proto::v1::*;
+use tokio::time::Instant;
+
+use super::{Client, Link, RETRY_PAUSE, request_id, retrying};
+
+/// Long enough for any fault of a storm to end.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+impl Client {
+    /// The job service.
+    pub fn jobs(&self) -> JobServiceClient<Link> {
+        JobServiceClient::new(self.link())
+    }
+
+    /// Adds the vector of one of the cluster's models. Returns the id of its job.
+    ///
+    /// # Errors
+    /// If that is refused.
+    pub async fn add_model(&self, collection: &str, model: &str, background: bool) -> Result<u64> {
+        let vector = Some(NewVector { model: model.to_owned(), background, ..NewVector::default() });
+        let request = AddVectorRequest { collection: collection.to_owned(), vector, request_id: request_id() };
+        let answer = retrying("AddVector", PATIENCE, || async { self.collections().add_vector(request.clone()).await });
+        Ok(answer.await?.into_inner().job_id)
+    }
+
+    /// Drops a named vector.
+    ///
+    /// # Errors
+    /// If that is refused.
+    pub async fn drop_vector(&self, collection: &str, vector: &str) -> Result<()> {
+        let request =
+            DropVectorRequest { collection: collection.into(), vector: vector.into(), request_id: request_id() };
+        retrying("DropVector", PATIENCE, || async { self.collections().drop_vector(request.clone()).await })
+            .await
+            .map(drop)
+    }
+
+    /// Waits until a job no longer runs.
+    ///
+    /// # Errors
+    /// If that takes longer than `patience`.
+    pub async fn wait_for_job(&self, job_id: u64, patience: Duration) -> Result<Job> {
+        let deadline = Instant::now() + patience;
+        loop {
+            let answer = retrying("GetJob", patience, || async { self.jobs().get_job(GetJobRequest { job_id }).await });
+            let job = answer.await?.into_inner().job.unwrap_or_default();
+            if job.state() != JobState::Running {
+                return Ok(job);
+            }
+            ensure!(Instant::now() < deadline, "the job still runs after {patience:?}: {job:?}");
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// All images of a collection, with their embeddings.
+    ///
+    /// # Errors
+    /// If a page cannot be read.
+    pub async fn all_images(&self, collection: &str) -> Result<Vec<Image>> {
+        let collection = collection.to_owned();
+        let mut request =
+            ListImagesRequest { collection, include_embedding: true, page_size: 1000, ..Default::default() };
+        let mut images = Vec::new();
+        loop {
+            let page = retrying("ListImages", PATIENCE, || async { self.images().list_images(request.clone()).await });
+            let page = page.await?.into_inner();
+            images.extend(page.images);
+            if page.next_page_token.is_empty() {
+                return Ok(images);
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+}

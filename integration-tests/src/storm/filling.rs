@@ -1,0 +1,203 @@
+//! A storm while jobs run. One model follows the writes in the background, another is added and dropped again and again, a job
+//! deletes by filter, and slots move. Meanwhile clients replace and delete pictures.
+//!
+//! In the end, every image must have the vectors of its current picture. A second collection, which has had all models from the
+//! start, says what these are.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use omma_client::Omma;
+use omma_proto::v1::*;
+use rand::RngExt;
+
+use super::schedule::draw;
+use super::{StormOptions, inject, values};
+use crate::client::{Client, picture_image, request_id, retrying};
+use crate::cluster::{Cluster, ClusterOptions};
+use crate::vectors::{SEED_VARIABLE, generator};
+use crate::{models, pictures};
+
+const COLLECTION: &str = "filled";
+const REFERENCE: &str = "reference";
+/// The tiny models: the first one of the collection, the one that comes and goes, and the one in the background.
+const MODELS: [&str; 3] = ["clip", "siglip", "dinov2"];
+const PICTURES: usize = 40;
+/// Images that clients change, and further ones that the job deletes.
+const IMAGES: usize = 900;
+const DOOMED: usize = 100;
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The number of each image's picture.
+type Expected = BTreeMap<String, usize>;
+
+/// Runs the storm. Returns how often the second model was filled in, and the number of writes.
+///
+/// # Errors
+/// With the seed and the faults, if a check fails.
+pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize, usize)> {
+    let events = draw(storm.seed, options.shard_nodes, options.groups, storm.lasts);
+    let told: String = events.iter().map(|e| format!("\n  {e}")).collect();
+    let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny(MODELS[0]).to_string_lossy()])).await?;
+    let checked = async {
+        let world = World::prepare(&cluster, storm.seed).await?;
+        let faults = async {
+            inject::run_faults(&cluster, &events).await?;
+            world.has_ended.store(true, Ordering::Relaxed);
+            inject::end_all(&cluster)
+        };
+        let writers = try_join_all((0..storm.clients).map(|writer| world.write(writer, storm.clients)));
+        let ((), written, fills, ()) =
+            tokio::try_join!(faults, writers, world.fill(), world.delete_and_move(&cluster, storm))?;
+        let writes = written.iter().map(|(_, writes)| writes).sum();
+        world.check(&cluster, &written.into_iter().flat_map(|(expected, _)| expected).collect()).await?;
+        anyhow::Ok((fills, writes))
+    };
+    checked.await.with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
+}
+
+struct World {
+    seed: u64,
+    clients: Vec<Client>,
+    /// Small JPEGs, which are their own thumbnails.
+    pictures: Vec<Bytes>,
+    has_ended: AtomicBool,
+}
+
+impl World {
+    async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
+        let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
+        let (omma, client) = (Omma::connect(cluster.address()?).await?, &clients[0]);
+        for name in &MODELS[1..] {
+            models::load(&omma, name, &models::tiny(name)).await?;
+        }
+        let pictures = (0..PICTURES as u64).map(|n| pictures::jpeg(&pictures::draw(n, 64, 48), 80));
+        let pictures = pictures.collect::<Result<Vec<_>>>()?;
+        let vectors = MODELS.map(|model| NewVector { model: model.to_owned(), ..NewVector::default() }).to_vec();
+        client
+            .collections()
+            .create_collection(CreateCollectionRequest { name: REFERENCE.into(), vectors, ..Default::default() })
+            .await?;
+        let references = pictures.iter().enumerate().map(|(n, picture)| picture_image(&n.to_string(), picture.clone()));
+        client.store(REFERENCE, references.collect(), PATIENCE).await?;
+        client.create(COLLECTION, None).await?;
+        let image = |n: usize| {
+            let attributes = (n >= IMAGES).then(|| ("doomed".to_owned(), omma_client::attributes::integer(1)));
+            NewImage {
+                attributes: attributes.into_iter().collect(),
+                ..picture_image(&format!("i{n}"), pictures[n % PICTURES].clone())
+            }
+        };
+        for first in (0..IMAGES + DOOMED).step_by(100) {
+            client.store(COLLECTION, (first..first + 100).map(image).collect(), PATIENCE).await?;
+        }
+        client.add_model(COLLECTION, MODELS[2], true).await?;
+        Ok(Self { seed, clients, pictures, has_ended: AtomicBool::new(false) })
+    }
+
+    /// Changes every `writers`-th image, until the storm ends. Each gets a new picture, and soon another one or its deletion: a
+    /// job may be busy with the first one then. Returns what is stored, and the number of writes.
+    async fn write(&self, writer: usize, writers: usize) -> Result<(Expected, usize)> {
+        let (client, mut rng) = (&self.clients[writer % self.clients.len()], generator(self.seed, writer as u64));
+        let own = (writer..IMAGES).step_by(writers).map(|n| (format!("i{n}"), n % PICTURES));
+        let (mut expected, mut writes): (Expected, _) = (own.clone().collect(), 0);
+        for (id, _) in own.cycle().take_while(|_| !self.has_ended.load(Ordering::Relaxed)) {
+            for deletes in [false, rng.random_bool(0.2)] {
+                if deletes {
+                    let (collection, ids) = (COLLECTION.into(), vec![id.clone()]);
+                    let request =
+                        DeleteImagesRequest { collection, ids, request_id: request_id(), ..Default::default() };
+                    retrying("DeleteImages", PATIENCE, || async {
+                        client.images().delete_images(request.clone()).await
+                    })
+                    .await?;
+                    expected.remove(&id);
+                } else {
+                    let picture = rng.random_range(0..PICTURES);
+                    client
+                        .store(COLLECTION, vec![picture_image(&id, self.pictures[picture].clone())], PATIENCE)
+                        .await?;
+                    expected.insert(id.clone(), picture);
+                }
+                writes += 1;
+                tokio::time::sleep(Duration::from_millis(rng.random_range(0..60))).await;
+            }
+        }
+        Ok((expected, writes))
+    }
+
+    /// Adds the second model, and drops it again unless the storm has ended. Returns how often.
+    async fn fill(&self) -> Result<usize> {
+        let (client, model, mut fills) = (&self.clients[0], MODELS[1], 0);
+        loop {
+            let job = client.wait_for_job(client.add_model(COLLECTION, model, false).await?, 2 * PATIENCE).await?;
+            ensure!(job.state() == JobState::Done, "{job:?}");
+            let lacking =
+                client.all_images(COLLECTION).await?.into_iter().find(|image| !image.embeddings.contains_key(model));
+            ensure!(lacking.is_none(), "the job is done, but an image lacks its vector: {lacking:?}");
+            fills += 1;
+            if self.has_ended.load(Ordering::Relaxed) {
+                return Ok(fills);
+            }
+            client.drop_vector(COLLECTION, model).await?;
+        }
+    }
+
+    /// Adds a shard group, deletes by filter while slots move into it, and takes a group away again.
+    async fn delete_and_move(&self, cluster: &Cluster, storm: &StormOptions) -> Result<()> {
+        let client = &self.clients[0];
+        let set_groups = async |count: usize| {
+            let request = SetGroupCountRequest { group_count: count as u32, request_id: request_id() };
+            retrying("SetGroupCount", PATIENCE, || async { client.cluster().set_group_count(request.clone()).await })
+                .await
+        };
+        set_groups(cluster.shape().groups + 1).await?;
+        tokio::time::sleep(storm.lasts.mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4))).await;
+        let (collection, filter) = (COLLECTION.into(), Some(omma_common::filter::exists("doomed")));
+        let request =
+            DeleteMatchingImagesRequest { collection, filter, request_id: request_id(), ..Default::default() };
+        let delete = retrying("DeleteMatchingImages", PATIENCE, || async {
+            client.images().delete_matching_images(request.clone()).await
+        });
+        let job = client.wait_for_job(delete.await?.into_inner().job.unwrap_or_default().job_id, PATIENCE).await?;
+        ensure!(job.state() == JobState::Done && job.done_count <= DOOMED as u64, "{job:?}");
+        tokio::time::sleep(storm.lasts / 4).await;
+        set_groups(cluster.shape().groups).await.map(drop)
+    }
+
+    async fn check(&self, cluster: &Cluster, expected: &Expected) -> Result<()> {
+        let client = &self.clients[0];
+        let is_at_rest = async |_: &Cluster, status: GetClusterStatusResponse| {
+            let moves = client.cluster().list_moves(ListMovesRequest::default()).await?.into_inner();
+            ensure!(
+                moves.slot_moves.is_empty() && status.groups.len() == cluster.shape().groups + 1,
+                "slots still move"
+            );
+            let found = client.collections().get_collection(GetCollectionRequest { name: COLLECTION.into() }).await?;
+            let found = found.into_inner().collection.unwrap_or_default();
+            ensure!(found.vectors.iter().all(|vector| vector.image_count == found.image_count), "{found:?}");
+            Ok(())
+        };
+        cluster.wait_until("all images have all vectors", PATIENCE, is_at_rest).await?;
+        cluster.wait_converged(PATIENCE).await?;
+        let references: BTreeMap<_, _> =
+            client.all_images(REFERENCE).await?.into_iter().map(|image| (image.id.clone(), image)).collect();
+        let images = client.all_images(COLLECTION).await?;
+        for image in &images {
+            let picture = expected.get(&image.id).with_context(|| format!("the deleted image {} is back", image.id))?;
+            let reference = &references[&picture.to_string()];
+            ensure!(image.content_digest == reference.content_digest, "{} does not have its last picture", image.id);
+            for model in MODELS {
+                let [own, right] = [image, reference].map(|of| of.embeddings.get(model).or(of.embedding.as_ref()));
+                let cosine = own.zip(right).map_or(0.0, |(own, right)| values::dot(&own.values, &right.values));
+                ensure!(cosine > 0.9999, "{} has a stale vector of {model}: the cosine is {cosine}", image.id);
+            }
+        }
+        ensure!(images.len() == expected.len(), "{} images of {} are left", images.len(), expected.len());
+        Ok(())
+    }
+}

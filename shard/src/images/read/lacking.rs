@@ -1,0 +1,106 @@
+//! Finds the images that lack a named vector, for the job that fills it.
+
+use bytes::Bytes;
+use omma_common::ids::VectorId;
+use omma_common::slot::{SlotSet, slot_of};
+
+use crate::group::state_machine::StateError;
+use crate::images::persist::embeddings::EmbeddingPlace;
+use crate::images::persist::images::Images;
+use crate::images::persist::keys::RecordKey;
+use crate::images::persist::records::{records_from, thumbnail};
+use crate::images::state::ImageState;
+
+/// Most records that one call scans after its cursor.
+const MAX_SCANNED: usize = 20_000;
+/// A call ends once its thumbnails have this many bytes.
+const MAX_BYTES: usize = 16 << 20;
+
+/// The thumbnail of a record.
+#[derive(Debug, Clone)]
+pub struct StoredThumbnail {
+    /// The image's id.
+    pub id: String,
+    /// The record's key.
+    pub key: u64,
+    /// Not empty.
+    pub jpeg: Bytes,
+}
+
+/// Some of the images that lack a vector.
+#[derive(Debug, Default)]
+pub struct Lacking {
+    /// Those that have thumbnails, in the order of their keys.
+    pub thumbnails: Vec<StoredThumbnail>,
+    /// How many without a thumbnail were passed over.
+    pub passed_over: u64,
+    /// Key of the last record that was scanned.
+    pub cursor: u64,
+    /// No record follows.
+    pub is_end: bool,
+    /// All images that lack the vector, wherever they are. Before the end, those of other slots may count, too.
+    pub total: u64,
+}
+
+impl ImageState {
+    /// Finds up to `most` images of `slots` that lack `vector`, among the records with keys above `cursor`.
+    pub fn lacking(
+        &self,
+        uid: u64,
+        vector: VectorId,
+        slots: &SlotSet,
+        cursor: u64,
+        most: usize,
+    ) -> Result<Lacking, StateError> {
+        let data = self.data();
+        let (Images { table, collection }, has_others) =
+            (Images::view(&data.table, uid)?, data.slots().holds_records_outside(slots));
+        let filled = collection.vectors.get(&vector).ok_or(StateError::VectorDropped)?.image_count;
+        let lacks = |record: RecordKey, id: &str| {
+            Ok::<_, StateError>(
+                slots.contains(slot_of(id)) && EmbeddingPlace { uid, vector, record }.read(&table)?.is_none(),
+            )
+        };
+        let total = collection.image_count.saturating_sub(filled);
+        let (mut found, mut bytes) = (Lacking { cursor, is_end: true, total, ..Lacking::default() }, 0);
+        if total == 0 {
+            return Ok(found);
+        }
+        for (scanned, entry) in records_from(&table, uid, cursor.saturating_add(1)).enumerate() {
+            if found.thumbnails.len() >= most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
+                return Ok(Lacking { is_end: false, ..found });
+            }
+            let (key, record) = entry?;
+            found.cursor = key;
+            if lacks(key, &record.id)? {
+                let jpeg = thumbnail(&table, uid, key)?;
+                bytes += jpeg.len();
+                found.passed_over += u64::from(jpeg.is_empty());
+                found.thumbnails.extend((!jpeg.is_empty()).then_some(StoredThumbnail { id: record.id, key, jpeg }));
+            }
+        }
+        // While slots move, the counts include the images of another group.
+        if has_others && total > found.thumbnails.len() as u64 {
+            found.total = 0;
+            for entry in records_from(&table, uid, 0) {
+                let (key, record) = entry?;
+                found.total += u64::from(lacks(key, &record.id)?);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Checks that images of all `slots` can be written. The returned function checks that this has held ever since.
+    pub fn owns(&self, slots: &SlotSet) -> Result<impl Fn() -> Result<(), StateError> + use<>, StateError> {
+        let (state, data) = (self.clone(), self.data());
+        let (version, states) = (data.slots_version.now(), data.slots());
+        let is_owned = slots.iter().all(|slot| states.is_writable(slot));
+        // A job keeps this for long, and must not keep a replica's old generation open.
+        let (generation, check) = (data.generation, |holds: bool| holds.then_some(()).ok_or(StateError::SlotsMoved));
+        check(is_owned)?;
+        Ok(move || {
+            let data = state.data();
+            check(data.generation == generation && data.slots_version.is_unchanged_since(version))
+        })
+    }
+}

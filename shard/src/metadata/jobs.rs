@@ -1,0 +1,168 @@
+//! Jobs: their states, and how far they are in each range of slots. Pure; `node/jobs` does their work.
+
+use omma_common::limits::{MAX_DELETION_JOBS, MAX_JOBS};
+use omma_common::slot::{SLOTS, SlotSet};
+use omma_proto::internal::v1::job_entry::Work;
+use omma_proto::internal::v1::{
+    JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState, SlotRange, StartDeletion,
+};
+use omma_proto::v1::{Collection, Filter, JobState};
+use prost_types::Timestamp;
+
+use super::state::{Applied, Changed, Effect};
+use super::vectors;
+use crate::images::slots::{slot_ranges, slot_set};
+
+/// Jobs that are kept after they have ended.
+const KEPT_JOBS: usize = 100;
+/// One collection gets a quarter of the jobs that delete, so that others can get one.
+const MAX_DELETIONS_OF_COLLECTION: usize = MAX_DELETION_JOBS / 4;
+
+fn has_ended(job: &JobEntry) -> bool {
+    matches!(job.state(), JobState::Done | JobState::Cancelled)
+}
+
+/// Whether a step of the job may begin.
+pub(crate) fn may_step(job: &JobEntry) -> bool {
+    matches!(job.state(), JobState::Running | JobState::Waiting)
+}
+
+fn deletes(work: Option<&Work>) -> bool {
+    matches!(work, Some(Work::DeleteMatching(_)))
+}
+
+pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> Applied {
+    let mut live = metadata.collections.iter().filter(|entry| !entry.deleting).flat_map(|entry| &entry.collection);
+    let collection = live.find(|c| c.uid == start.collection_uid).ok_or(MetadataRefusal::CollectionNotFound)?.clone();
+    // A filter without a condition would hold for all images.
+    let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
+    let job_id = self::start(metadata, &collection, Work::DeleteMatching(filter), start.time)?;
+    Ok(Effect { collection, job_id, changed: true })
+}
+
+/// Refuses unless `count` more jobs can start.
+pub(super) fn check_room(metadata: &Metadata, count: usize) -> Result<(), MetadataRefusal> {
+    let has_room = metadata.jobs.iter().filter(|job| !has_ended(job)).count() + count <= MAX_JOBS;
+    has_room.then_some(()).ok_or(MetadataRefusal::TooManyJobs)
+}
+
+/// Starts a job, and returns its id. A vector has one job at a time: one that runs goes on, and another one is replaced.
+pub(super) fn start(
+    metadata: &mut Metadata,
+    collection: &Collection,
+    work: Work,
+    time: Option<Timestamp>,
+) -> Result<u64, MetadataRefusal> {
+    let (uid, work) = (collection.uid, Some(work));
+    let is_same = |job: &JobEntry| job.collection_uid == uid && job.work == work && !deletes(work.as_ref());
+    if let Some(running) = metadata.jobs.iter().find(|job| is_same(job) && job.state() == JobState::Running) {
+        return Ok(running.id);
+    }
+    let others = || metadata.jobs.iter().filter(|job| !has_ended(job) && !is_same(job));
+    let deletions = || others().filter(|job| deletes(job.work.as_ref()));
+    let too_many_deletions = deletions().count() >= MAX_DELETION_JOBS
+        || deletions().filter(|job| job.collection_uid == uid).count() >= MAX_DELETIONS_OF_COLLECTION;
+    if others().count() >= MAX_JOBS || (deletes(work.as_ref()) && too_many_deletions) {
+        return Err(MetadataRefusal::TooManyJobs);
+    }
+    end_all(metadata, is_same, JobState::Cancelled, time);
+    let vector = collection.vectors.iter().find(|vector| work == Some(Work::FillVector(vector.id)));
+    metadata.last_job_id += 1;
+    metadata.jobs.push(JobEntry {
+        id: metadata.last_job_id,
+        collection_uid: uid,
+        collection: collection.name.clone(),
+        vector: vector.map(|vector| vector.name.clone()).unwrap_or_default(),
+        work,
+        state: JobState::Running.into(),
+        parts: vec![JobPart { slots: vec![SlotRange { first: 0, last: u32::from(SLOTS) - 1 }], ..JobPart::default() }],
+        create_time: time,
+        ..JobEntry::default()
+    });
+    Ok(metadata.last_job_id)
+}
+
+/// Ends those of the `chosen` jobs that have not ended, and forgets those that ended longest ago.
+pub(super) fn end_all(
+    metadata: &mut Metadata,
+    chosen: impl Fn(&JobEntry) -> bool,
+    state: JobState,
+    time: Option<Timestamp>,
+) {
+    for job in metadata.jobs.iter_mut().filter(|job| !has_ended(job) && chosen(job)) {
+        (job.state, job.end_time) = (state.into(), time);
+        if deletes(job.work.as_ref()) {
+            job.work = Some(Work::DeleteMatching(Filter::default()));
+        }
+    }
+    let ended = metadata.jobs.iter().filter(|job| has_ended(job));
+    let mut ended: Vec<_> = ended.map(|job| (job.end_time.map(|time| (time.seconds, time.nanos)), job.id)).collect();
+    ended.sort_unstable();
+    ended.truncate(ended.len().saturating_sub(KEPT_JOBS));
+    metadata.jobs.retain(|job| ended.iter().all(|(_, forgotten)| *forgotten != job.id));
+}
+
+fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRefusal> {
+    metadata.jobs.iter_mut().find(|job| job.id == id).ok_or(MetadataRefusal::JobNotFound)
+}
+
+/// Pauses, resumes or cancels a job.
+pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> Changed {
+    let job = job_mut(metadata, set.job_id)?;
+    match (job.state(), set.state()) {
+        (JobState::Cancelled, JobState::Cancelled) => return Ok(false),
+        (JobState::Done | JobState::Cancelled, _) => return Err(MetadataRefusal::JobEnded),
+        (_, JobState::Cancelled) => end_all(metadata, |job| job.id == set.job_id, JobState::Cancelled, set.time),
+        (_, JobState::Paused) => job.set_state(JobState::Paused),
+        (_, JobState::Running) => {
+            job.set_state(JobState::Running);
+            settle(metadata, set.job_id, set.time);
+        }
+        _ => return Err(MetadataRefusal::Invalid),
+    }
+    Ok(true)
+}
+
+/// Notes a step. It counts even if the job was paused or cancelled meanwhile.
+pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> Changed {
+    let job = job_mut(metadata, report.job_id)?;
+    let Some(part) = report.part else { return if may_step(job) { Ok(false) } else { Err(MetadataRefusal::JobEnded) } };
+    let (slots, time) = (slot_set(&part.slots), part.report_time);
+    if slots.is_empty() || job.parts.iter().any(|known| (known.group_id, known.report_time) == (part.group_id, time)) {
+        return Ok(false);
+    }
+    for other in &mut job.parts {
+        let own = slot_set(&other.slots);
+        let rest: SlotSet = own.iter().filter(|slot| !slots.contains(*slot)).collect();
+        other.remaining_count = other.remaining_count.saturating_mul(rest.len() as u64) / own.len().max(1) as u64;
+        other.slots = slot_ranges(&rest);
+    }
+    job.parts.retain(|other| !other.slots.is_empty());
+    job.parts.push(part);
+    job.done_count = job.done_count.saturating_add(report.done_count);
+    settle(metadata, report.job_id, time);
+    Ok(true)
+}
+
+/// Gives a job the state that follows from its parts, and completes its vector.
+fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
+    let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else { return };
+    let is_finished = job.parts.iter().all(|part| part.finished);
+    job.set_state(if is_finished { JobState::Waiting } else { JobState::Running });
+    if !is_finished || job.parts.iter().any(|part| part.skipped_count > 0) {
+        return;
+    }
+    let mut collections = metadata.collections.iter_mut().flat_map(|entry| &mut entry.collection);
+    if let (Some(Work::FillVector(vector)), Some(collection)) =
+        (&job.work, collections.find(|c| c.uid == job.collection_uid))
+    {
+        vectors::complete(collection, *vector);
+        if collection.vectors.iter().any(|known| known.id == *vector && known.background) {
+            return;
+        }
+    }
+    end_all(metadata, |job| job.id == id, JobState::Done, time);
+}
+
+#[cfg(test)]
+mod tests;

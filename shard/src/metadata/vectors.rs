@@ -1,0 +1,110 @@
+//! The named vectors of collections. Pure.
+
+use omma_common::ids::{VectorId, check_collection_name};
+use omma_common::limits::{MAX_DIMENSION, MAX_VECTORS};
+use omma_proto::internal::v1::job_entry::Work;
+use omma_proto::internal::v1::{AddVector, CollectionEntry, DropVector, Metadata, MetadataRefusal};
+use omma_proto::v1::{Collection, JobState, Model, NamedVector, NewVector, VectorSpace, VectorState};
+
+use super::state::{Applied, Effect, live_entry};
+use super::{jobs, models};
+
+pub(super) fn is_valid_space(space: &VectorSpace) -> bool {
+    !space.id.is_empty() && (1..=MAX_DIMENSION).contains(&space.dimension)
+}
+
+/// Adds a vector to the collection of `entry`, or finds that it has this one. Returns its id.
+pub(super) fn insert(
+    entry: &mut CollectionEntry,
+    models: &[Model],
+    new: NewVector,
+    state: VectorState,
+) -> Result<VectorId, MetadataRefusal> {
+    let (NewVector { name, model, vector_space, background }, collection) =
+        (new, entry.collection.get_or_insert_default());
+    let cannot_follow = background && (model.is_empty() || collection.without_thumbnails);
+    if check_collection_name(&name).is_err() || !vector_space.as_ref().is_some_and(is_valid_space) || cannot_follow {
+        return Err(MetadataRefusal::Invalid);
+    }
+    if !model.is_empty() && !models.iter().any(|known| known.name == model && known.vector_space == vector_space) {
+        return Err(MetadataRefusal::ModelNotFound);
+    }
+    let is_like = |known: &&NamedVector| known.name == name || (!model.is_empty() && known.model == model);
+    if let Some(known) = collection.vectors.iter().find(is_like) {
+        let is_it = (&known.name, &known.model, &known.vector_space, known.background)
+            == (&name, &model, &vector_space, background);
+        return if is_it { Ok(known.id) } else { Err(MetadataRefusal::VectorExists) };
+    }
+    if collection.vectors.len() >= MAX_VECTORS {
+        return Err(MetadataRefusal::TooManyVectors);
+    }
+    let id = entry.last_vector_id.checked_add(1).ok_or(MetadataRefusal::TooManyVectors)?;
+    entry.last_vector_id = id;
+    collection.vectors.push(NamedVector {
+        name,
+        id,
+        vector_space,
+        model,
+        state: state.into(),
+        background,
+        image_count: None,
+    });
+    Ok(id)
+}
+
+/// Adds a vector, and starts the job that fills it if it has a model.
+pub(super) fn add(metadata: &mut Metadata, add: AddVector) -> Applied {
+    let new = add.vector.ok_or(MetadataRefusal::Invalid)?;
+    // A copy, because the job may be refused.
+    let mut entry = live_entry(metadata, &add.collection)?.clone();
+    let (has_model, state) = match new.model.is_empty() {
+        true => (false, VectorState::Ready),
+        false => (true, VectorState::Filling),
+    };
+    let id = insert(&mut entry, &metadata.models, new, state)?;
+    let collection = entry.collection.clone().unwrap_or_default();
+    let job_id = if has_model { jobs::start(metadata, &collection, Work::FillVector(id), add.time)? } else { 0 };
+    *live_entry(metadata, &add.collection)? = entry;
+    Ok(Effect { collection, job_id, changed: true })
+}
+
+/// Drops a vector, with its job and perhaps its model. The leaders of the shard groups then remove its embeddings.
+pub(super) fn drop(metadata: &mut Metadata, drop: &DropVector) -> Applied {
+    let collection = live_entry(metadata, &drop.collection)?.collection.get_or_insert_default();
+    let at = collection.vectors.iter().position(|v| v.name == drop.vector).ok_or(MetadataRefusal::VectorNotFound)?;
+    if collection.default_vector == drop.vector {
+        let can_take_over =
+            |v: &&NamedVector| v.name != drop.vector && !v.model.is_empty() && v.state() == VectorState::Ready;
+        let next = collection.vectors.iter().rfind(can_take_over).ok_or(MetadataRefusal::VectorInUse)?.name.clone();
+        set_default(collection, &next)?;
+    }
+    let (dropped, collection) = (collection.vectors.remove(at), collection.clone());
+    let work = Some(Work::FillVector(dropped.id));
+    jobs::end_all(
+        metadata,
+        |job| job.collection_uid == collection.uid && job.work == work,
+        JobState::Cancelled,
+        drop.time,
+    );
+    models::release(metadata, &dropped.model);
+    Ok(Effect { collection, job_id: 0, changed: true })
+}
+
+/// Makes a vector the default.
+pub(super) fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRefusal> {
+    let vector = collection.vectors.iter().find(|v| v.name == name).ok_or(MetadataRefusal::VectorNotFound)?;
+    (collection.default_vector, collection.vector_space) = (vector.name.clone(), vector.vector_space.clone());
+    Ok(())
+}
+
+/// Notes that every image has the vector `id`. The first time, it becomes the default, unless that is a newer vector.
+pub(super) fn complete(collection: &mut Collection, id: VectorId) {
+    let is_newer = collection.vectors.iter().all(|v| v.name != collection.default_vector || v.id < id);
+    let Some(vector) = collection.vectors.iter_mut().find(|v| v.id == id && v.state() == VectorState::Filling) else {
+        return;
+    };
+    vector.set_state(VectorState::Ready);
+    if is_newer {
+        (collection.default_vector, collection.vector_space) = (vector.name.clone(), vector.vector_space.clone());
+    }
+}

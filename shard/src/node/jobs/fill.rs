@@ -1,0 +1,132 @@
+//! The step of a job that fills a named vector: all nodes encode some thumbnails, and one command stores the embeddings.
+//!
+//! Each embedding names the record that it was computed from, so that an image that has changed meanwhile does not get it. The
+//! new record of such an image lies beyond the cursor.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::VectorId;
+use omma_proto::internal::v1::{CollectionEntry, EncodePictureRequest, PutRecord};
+use omma_proto::v1::PutEffect;
+use tokio::sync::Semaphore;
+
+use super::{STEP_TIME, Step};
+use crate::group::state_machine::StateError;
+use crate::images::{Lacking, StoredThumbnail};
+use crate::node::{blocking, vectors};
+use crate::runtime::cores;
+
+/// Most pictures of a step. With 8192 dimensions, their embeddings take half of a message.
+const MAX_PICTURES: usize = 512;
+/// Pictures in flight for each node with a GPU, which needs full batches.
+const IN_FLIGHT_ON_GPU: usize = 32;
+/// Time limit for one picture. It only gets the processor time that requests leave.
+const ENCODE_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Step<'_> {
+    pub(super) async fn fill(&mut self, vector: VectorId, fills: &Semaphore) -> Result<(), ApiError> {
+        let (uid, (entry, space_id)) = (self.uid, self.collection(vector)?);
+        if self.shard.state.collection(uid).is_none_or(|stored| stored.last_vector_id < vector) {
+            // From now on, the group refuses puts that were prepared without the vector.
+            vectors::put(self.shard, &entry, Vec::new()).await?;
+        }
+        let still_owns = self.begin_read().await?;
+        let most =
+            ((self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize).max(self.in_flight()).min(MAX_PICTURES);
+        let (state, slots, cursor) = (self.shard.state.clone(), self.slots.clone(), self.part.cursor);
+        let lacking = blocking(move || state.lacking(uid, vector, &slots, cursor, most)).await?;
+        still_owns()?;
+        let Lacking { thumbnails, passed_over, cursor, is_end, total } = lacking;
+        let mut unusable = 0;
+        if !thumbnails.is_empty() {
+            // These hold if the step fails.
+            (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
+            self.node.check_can_store(self.shard, uid)?;
+            let turn = fills.acquire().await;
+            let embeddings = self.encode(&thumbnails, &space_id).await;
+            drop(turn);
+            unusable = self.store(vector, &thumbnails, embeddings).await?;
+        }
+        let left = total.saturating_sub(thumbnails.len() as u64) + unusable;
+        let part = &mut *self.part;
+        part.skipped_count = if is_end { left } else { left.min(part.skipped_count + passed_over + unusable) };
+        // An image that was replaced meanwhile may lack the vector again. Only a further step can tell.
+        let is_certain = self.done_count + unusable == thumbnails.len() as u64;
+        (part.cursor, part.finished, part.remaining_count) = (cursor, is_end && is_certain, left - part.skipped_count);
+        Ok(())
+    }
+
+    /// The collection as this node knows it now, and the id of the vector's space.
+    fn collection(&self, vector: VectorId) -> Result<(CollectionEntry, String), ApiError> {
+        let metadata = self.node.metadata.current();
+        let found = metadata.collections.iter().find_map(|entry| {
+            let collection = entry.collection.as_ref().filter(|collection| collection.uid == self.uid)?;
+            let space = collection.vectors.iter().find(|known| known.id == vector)?.vector_space.as_ref()?;
+            Some((entry.clone(), space.id.clone()))
+        });
+        Ok(found.ok_or(StateError::VectorDropped)?)
+    }
+
+    /// How many pictures keep all nodes busy, if they are like this one.
+    fn in_flight(&self) -> usize {
+        let is_cpu = self.node.encoder.default_model().info().device == "cpu";
+        self.node.metadata.current().nodes.len().max(1) * if is_cpu { 2 * cores() } else { IN_FLIGHT_ON_GPU }
+    }
+
+    /// The embedding of each thumbnail, or its error.
+    async fn encode(&self, thumbnails: &[StoredThumbnail], space_id: &str) -> Vec<Result<Bytes, ApiError>> {
+        // All end by the same deadline, so that the step does.
+        let deadline = Deadline::after(ENCODE_TIMEOUT);
+        let encode = |(position, thumbnail): (usize, &StoredThumbnail)| {
+            let (picture, vector_space_id) = (thumbnail.jpeg.clone(), space_id.to_owned());
+            let request = EncodePictureRequest { picture, vector_space_id, client: 0, background: true };
+            async move { (position, self.node.encode_anywhere(request, deadline).await) }
+        };
+        let calls: Vec<_> = thumbnails.iter().enumerate().map(encode).collect();
+        let by_position: BTreeMap<_, _> =
+            futures::stream::iter(calls).buffer_unordered(self.in_flight()).collect().await;
+        by_position.into_values().collect()
+    }
+
+    /// Stores the embeddings that there are. Returns the number of unusable thumbnails, or the first other error.
+    async fn store(
+        &mut self,
+        vector: VectorId,
+        thumbnails: &[StoredThumbnail],
+        embeddings: Vec<Result<Bytes, ApiError>>,
+    ) -> Result<u64, ApiError> {
+        let (mut records, mut unusable, mut failure) = (Vec::new(), 0, None);
+        for (StoredThumbnail { id, key, .. }, embedding) in thumbnails.iter().zip(embeddings) {
+            match embedding {
+                Ok(embedding) => {
+                    let (id, embeddings) = (id.clone(), [(vector, embedding)].into());
+                    records.push(PutRecord {
+                        id,
+                        embeddings,
+                        amends: true,
+                        computed_from: *key,
+                        ..PutRecord::default()
+                    });
+                }
+                Err(error) if is_unusable(&error) => unusable += 1,
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        if !records.is_empty() {
+            let (effects, index) = vectors::put(self.shard, &self.collection(vector)?.0, records).await?;
+            self.done_count = effects.iter().filter(|effect| **effect == PutEffect::Replaced as i32).count() as u64;
+            self.part.applied_index = index;
+        }
+        failure.map_or(Ok(unusable), Err)
+    }
+}
+
+/// Whether the thumbnail itself is at fault. One that is too large may only have taken too long on a busy node.
+fn is_unusable(error: &ApiError) -> bool {
+    matches!(error.reason, Reason::InvalidPicture | Reason::UnsupportedPicture)
+}

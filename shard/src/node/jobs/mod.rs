@@ -1,0 +1,155 @@
+//! Does the work of jobs. The leader of each shard group takes steps in the group's slots, and reports each one to the metadata
+//! group (`metadata/jobs.rs`). A step can be repeated without harm, so any later leader goes on from the latest report.
+
+mod delete;
+mod fill;
+mod progress;
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant, SystemTime};
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::GroupId;
+use omma_common::slot::SlotSet;
+use omma_proto::internal::v1::job_entry::Work;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::metadata_outcome::Outcome;
+use omma_proto::internal::v1::{JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob};
+use tokio::sync::Semaphore;
+
+use super::{LocalReplica, Node, peers};
+use crate::group::{Barrier, Role};
+use crate::images::slots::slot_set;
+
+/// How long a step should take. Reports, pauses and cancellations are as far apart.
+const STEP_TIME: Duration = Duration::from_secs(2);
+/// How often a node looks for groups that it has begun to lead, and a waiting job for new records.
+const TICK: Duration = Duration::from_millis(250);
+/// Wait after a step that failed.
+const RETRY_WAIT: Duration = Duration::from_millis(500);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Steps of one node that have pictures encoded at once. The second one keeps the encoders busy while the first one stores.
+const CONCURRENT_FILLS: usize = 2;
+
+/// What a step works on.
+struct Step<'a> {
+    node: &'a Node,
+    shard: &'a LocalReplica,
+    uid: u64,
+    /// Those of the group.
+    slots: SlotSet,
+    /// Where the job stands in these slots. The step updates it.
+    part: &'a mut JobPart,
+    /// Images that the step has dealt with, even if it fails.
+    done_count: u64,
+}
+
+/// Runs as long as the node.
+pub(super) async fn drive(node: &Node) {
+    let (fills, mut changes) = (Semaphore::new(CONCURRENT_FILLS), node.metadata.watch());
+    let (mut workers, mut running) = (FuturesUnordered::new(), HashSet::new());
+    loop {
+        let metadata = changes.borrow_and_update().clone();
+        for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+            let group = shard.replica.group();
+            for job in metadata.jobs.iter().filter(|job| progress::has_work(&metadata, job, group)) {
+                if running.insert((job.id, group)) {
+                    let (id, fills) = (job.id, &fills);
+                    workers.push(async move {
+                        work(node, id, group, fills).await;
+                        (id, group)
+                    });
+                }
+            }
+        }
+        tokio::select! {
+            Some(ended) = workers.next() => {
+                running.remove(&ended);
+            }
+            _ = tokio::time::timeout(TICK, changes.changed()) => {}
+        }
+    }
+}
+
+/// Takes steps for as long as this node leads the group, and the job has work in it.
+async fn work(node: &Node, id: u64, group: GroupId, fills: &Semaphore) {
+    let mut known: Option<JobPart> = None;
+    loop {
+        let metadata = node.metadata.current();
+        let job = metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group));
+        let shard = node.local_replica(group).filter(|shard| shard.replica.status().role == Role::Leader);
+        let (Some(job), Some(shard)) = (job, shard) else { return };
+        let slots = progress::slots_of(&metadata, group);
+        let mut part =
+            known.take().filter(|part| part.slots == slots).unwrap_or_else(|| progress::resume(job, group, slots));
+        let (begun, slots) = (Instant::now(), slot_set(slots));
+        let mut step = Step { node, shard: &shard, uid: job.collection_uid, slots, part: &mut part, done_count: 0 };
+        let (result, done_count) = (step.take(job, fills).await, step.done_count);
+        drop(shard);
+        progress::note_step(&mut part, done_count, begun.elapsed(), result.as_ref().err());
+        if done_count > 0 || !progress::is_reported(job, &part) {
+            part.report_time = Some(SystemTime::now().into());
+            // If the report is lost, so is its count. The next one says how far the job is.
+            let _ = propose(node, ReportJob { job_id: id, part: Some(part.clone()), done_count }).await;
+        }
+        let wait = match result {
+            Err(_) => RETRY_WAIT,
+            Ok(()) if part.finished && done_count == 0 => TICK.max(begun.elapsed() * 10).min(10 * STEP_TIME),
+            Ok(()) if part.finished => TICK,
+            Ok(()) => Duration::ZERO,
+        };
+        known = Some(part);
+        tokio::time::sleep(wait).await;
+    }
+}
+
+impl Step<'_> {
+    async fn take(&mut self, job: &JobEntry, fills: &Semaphore) -> Result<(), ApiError> {
+        match &job.work {
+            Some(Work::DeleteMatching(filter)) => {
+                // This node's metadata may not show yet that the job is cancelled.
+                propose(self.node, ReportJob { job_id: job.id, ..ReportJob::default() }).await?;
+                self.delete(filter).await
+            }
+            Some(Work::FillVector(vector)) => self.fill(*vector, fills).await,
+            None => Err(ApiError::new(Reason::Internal, "this version does not know the kind of the job")),
+        }
+    }
+
+    /// Waits until the replica has all acknowledged writes. The returned function checks that the group has owned the slots
+    /// ever since: only then has a read seen all their images.
+    async fn begin_read(&mut self) -> Result<impl Fn() -> Result<(), ApiError> + use<>, ApiError> {
+        self.part.applied_index =
+            self.shard.replica.read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        let still_owns = self.shard.state.owns(&self.slots)?;
+        Ok(move || Ok(still_owns()?))
+    }
+}
+
+/// Sends a report to the leader of the metadata, again if its outcome is unknown.
+async fn propose(node: &Node, report: ReportJob) -> Result<(), ApiError> {
+    let command = MetadataCommand { command: Some(Command::ReportJob(report)), request: None };
+    let (deadline, mut backoff) = (Deadline::after(PROPOSAL_TIMEOUT), omma_common::retry::Backoff::in_cluster());
+    let outcome = loop {
+        let leader = node.metadata_replica.status().leader.filter(|leader| *leader != node.node_id);
+        let answer = match leader.and_then(|leader| node.addresses.get(leader)) {
+            None => node.propose(command.clone(), deadline).await.ok(),
+            Some(address) => {
+                let request = ProposeMetadataRequest { command: Some(command.clone()) };
+                peers::propose_metadata(&node.dialer, &address, request).await.ok().and_then(|answer| answer.outcome)
+            }
+        };
+        match answer {
+            Some(answer) => break answer.outcome,
+            None if backoff.sleep(deadline).await => {}
+            None => return Err(ApiError::new(Reason::GroupUnavailable, "the metadata group has no leader")),
+        }
+    };
+    match outcome {
+        Some(Outcome::Done(_)) => Ok(()),
+        _ => Err(ApiError::new(Reason::JobEnded, "the job is paused or has ended")),
+    }
+}
