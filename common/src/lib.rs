@@ -21,6 +21,7 @@ pub mod limits;
 pub mod log_limit;
 #[cfg(feature = "server")]
 pub mod metrics;
+pub mod model_files;
 pub mod models;
 pub mod panics;
 pub mod per_value;

@@ -208,7 +208,7 @@ impl Encoder {
         self.0.requests.encode(picture, models, flow, deadline, thumbnail).instrument(span).await
     }
 
-    /// Embeds `picture` for a job, with processor time that nothing else wants. Jobs have threads, a queue and sessions of
+    /// Embeds `picture` for a job, at the lowest priority. Jobs have threads, a queue and sessions of
     /// their own; the first picture after a pause opens the sessions. Twice as many pictures as cores keep all cores busy.
     ///
     /// # Errors

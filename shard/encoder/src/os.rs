@@ -1,23 +1,28 @@
-//! Calls of the operating system that `rustix` does not have. Outside Linux they do nothing.
+//! Asks the scheduler and the allocator for what the standard library cannot. Outside Linux nothing happens.
 
 #![allow(unsafe_code)]
 
 use std::time::{Duration, Instant};
 
-/// From now on this thread, and every thread that it starts, only runs on cores that nothing else wants (`SCHED_IDLE`). Any
-/// other thread takes the core from it at once; with the greatest niceness it would first finish its time slice.
-pub(crate) fn run_only_when_idle() {
-    #[cfg(target_os = "linux")]
-    // SAFETY: the parameters are integers, for which zero is valid, and they outlive the call. 0 is this thread.
-    if unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &std::mem::zeroed()) } != 0 {
-        // Some sandboxes refuse the policy.
-        let _ = rustix::process::nice(19);
+/// From now on this thread, and every thread that it starts, has the greatest niceness: it gets a seventieth of the time of a
+/// thread that competes with it. `SCHED_IDLE` lets others run no sooner, and would keep them waiting five times as long for a
+/// lock that this thread holds.
+pub(crate) fn take_lowest_priority() {
+    if cfg!(target_os = "linux") {
+        // The usual slice: a long one would also mean long pauses.
+        set_time_slice(Duration::ZERO);
+        let _ = rustix::process::setpriority_process(None, 19);
     }
 }
 
 /// From now on this thread, and every thread that it starts, asks for long time slices. Its share of the cores stays the same,
 /// but a thread with the usual slice that wakes up, as for a search, takes the core at once. Needs Linux 6.12.
 pub(crate) fn let_short_work_go_first() {
+    set_time_slice(Duration::from_millis(20));
+}
+
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+fn set_time_slice(slice: Duration) {
     #[cfg(target_os = "linux")]
     if let Ok(sched_nice) = rustix::process::getpriority_process(None) {
         let attributes = libc::sched_attr {
@@ -26,8 +31,7 @@ pub(crate) fn let_short_work_go_first() {
             sched_flags: libc::SCHED_FLAG_KEEP_POLICY as u64,
             sched_nice,
             sched_priority: 0,
-            // Nanoseconds.
-            sched_runtime: 20_000_000,
+            sched_runtime: slice.as_nanos() as u64,
             sched_deadline: 0,
             sched_period: 0,
         };

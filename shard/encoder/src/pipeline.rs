@@ -57,7 +57,7 @@ pub(super) trait Infer: Send {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Requests,
-    /// Its threads only get the processor time that all others leave.
+    /// Its threads have the lowest priority.
     Jobs,
 }
 

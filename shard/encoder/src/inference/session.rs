@@ -123,9 +123,7 @@ impl Infer for LazySession {
     }
 
     fn rest(&mut self) {
-        if self.open.take().is_some() {
-            crate::os::return_free_memory();
-        }
+        self.open = None;
     }
 }
 

@@ -120,7 +120,7 @@ impl ModelQueue {
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
         let is_for_jobs = self.pipeline.purpose == Purpose::Jobs;
         if is_for_jobs {
-            os::run_only_when_idle();
+            os::take_lowest_priority();
         }
         let batch_wait = if self.setup.shared_cores { Duration::ZERO } else { CUDA_BATCH_WAIT };
         loop {

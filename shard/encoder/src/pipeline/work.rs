@@ -41,7 +41,7 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn decode_loop(self: &Arc<Self>) {
         if self.purpose == Purpose::Jobs {
-            os::run_only_when_idle();
+            os::take_lowest_priority();
         }
         priority::repeat_on_new_threads(|| self.decode_pictures());
     }

@@ -46,27 +46,28 @@ async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
     }
 }
 
-/// Reports the scheduling policy of its thread.
-struct Policy(mpsc::Sender<String>);
+/// Reports the niceness of its thread.
+struct Niceness(mpsc::Sender<i32>);
 
-impl Infer for Policy {
+impl Infer for Niceness {
     fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
         // On a new thread, as the runtime starts them.
-        let stat = std::thread::spawn(|| std::fs::read_to_string("/proc/thread-self/stat")).join().unwrap()?;
-        self.0.send(stat.split(' ').nth(40).unwrap().to_owned())?;
+        self.0.send(std::thread::spawn(|| rustix::process::getpriority_process(None)).join().unwrap()?)?;
         Ok(vec![vec![1.0, 1.0]; batch])
     }
 }
 
 #[tokio::test]
 #[cfg(target_os = "linux")]
-async fn only_jobs_run_at_idle_priority_and_sessions_go_with_their_model() {
-    for (purpose, policy) in [(Purpose::Requests, libc::SCHED_OTHER), (Purpose::Jobs, libc::SCHED_IDLE)] {
+async fn only_jobs_run_at_the_lowest_priority_and_sessions_go_with_their_model() {
+    for (purpose, niceness) in
+        [(Purpose::Requests, rustix::process::getpriority_process(None).unwrap()), (Purpose::Jobs, 19)]
+    {
         let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
-        let model = model(&pipeline, 1.0, vec![Box::new(Policy(report))]);
+        let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);
         pipeline.encode(picture(1), vec![model.queue.clone()], Flow::COMMON, soon(), false).await.unwrap();
-        assert_eq!(reports.recv().unwrap(), policy.to_string());
+        assert_eq!(reports.recv().unwrap(), niceness);
         drop(model);
         assert_eq!(reports.recv_timeout(Duration::from_secs(20)), Err(mpsc::RecvTimeoutError::Disconnected));
     }
