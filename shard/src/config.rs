@@ -84,7 +84,7 @@ pub struct ShardArgs {
     pub max_unindexed: usize,
     /// Memory limit of this process, in MiB; at least 512. It sets the defaults for the caches, for decoding, for waiting
     /// pictures and for the largest picture. HNSW graphs and images that are not in them yet grow with the collection: leave
-    /// memory for them.
+    /// memory for them. Models that are added to the cluster may take half as much; one that needs more is refused.
     #[arg(long, env = "OMMA_MEMORY_LIMIT_MIB", value_name = "MIB", value_parser = clap::value_parser!(u64).range(MIN_MEMORY_MIB..))]
     pub memory_limit_mib: Option<u64>,
     /// Size of each of the two caches, in MiB: of the store, and of the embeddings that searches read. 512 if left out, or a
@@ -115,7 +115,8 @@ pub struct ShardArgs {
 pub struct EncoderArgs {
     /// The name of a model that `omma model get` has fetched, such as siglip2; or a model's folder; or efficientnet-lite0-512:
     /// the built-in EfficientNet-Lite0 with embeddings of 512 numbers, which take less than half of the memory. If left out: the
-    /// built-in model with 1280 numbers. A cluster cannot change its model.
+    /// built-in model with 1280 numbers. All nodes need the same one, for ever: it is the default for new collections.
+    /// `omma collection add-model` adds others.
     #[arg(long, env = "OMMA_MODEL", value_name = "NAME|FOLDER")]
     pub model: Option<PathBuf>,
     /// Device that runs the model: auto, cpu, or cuda:N.

@@ -72,6 +72,11 @@ impl DiskSpace {
         if self.reserve == 0 { Ok(()) } else { self.check_free(self.reserve / 2 + bytes) }
     }
 
+    /// Checks whether `bytes` of a model may be written. They must leave room for new images.
+    pub(crate) fn check_for_model(&self, bytes: u64) -> Result<(), DiskFull> {
+        if self.reserve == 0 { Ok(()) } else { self.check_free(self.reserve.saturating_add(bytes)) }
+    }
+
     /// Checks whether the log may grow.
     pub(crate) fn check_for_log(&self) -> Result<(), DiskFull> {
         self.check_free(self.reserve / 4)

@@ -1,8 +1,8 @@
 //! Omma's shard node: stores, replicates and searches images, and turns pictures into embeddings.
 //!
 //! A write passes through [`api`] (receives images), `omma_encoder` (embeds pictures), [`group`] (replicates the command),
-//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → node → metadata → images →
-//! group → {log, store}`.
+//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → node → models → metadata →
+//! images → group → {log, store}`.
 
 #![deny(unsafe_code)]
 
@@ -19,6 +19,7 @@ mod log;
 mod memory;
 pub mod metadata;
 mod metrics;
+mod models;
 mod node;
 #[cfg(test)]
 #[path = "../index/src/attributes/random.rs"]

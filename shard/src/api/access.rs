@@ -24,10 +24,12 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     ("omma.internal.v1.PlacementService", NODES, &["StepSlots", "ExportSlots", "ImportSlots", "PurgeSlots"]),
     ("omma.internal.v1.MetadataService", NODES, &["Discover", "Join"]),
     ("omma.internal.v1.MetadataService", ALL, &["GetMetadata", "ProposeMetadata"]),
-    ("omma.internal.v1.ShardService", ALL, &["PutImages", "DeleteImages", "DeleteMatching", "DropCollection"]),
+    ("omma.internal.v1.ShardService", ALL, &["PutImages", "DeleteImages", "DropCollection"]),
     ("omma.internal.v1.ShardService", ALL, &["GetImages", "ListGroup", "CountGroup", "SearchGroup"]),
     ("omma.internal.v1.ShardService", ALL, &["EncodePicture", "EncodeText", "GetNodeStatus", "GetDigests"]),
     ("omma.internal.v1.ShardService", ALL, &["BeginGroupBackup", "ReadGroupBackup", "ImportRecords"]),
+    ("omma.internal.v1.ShardService", ALL, &["StoreModelFile", "PrepareModel"]),
+    ("omma.internal.v1.ShardService", NODES, &["ReadModelFile"]),
     ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
     ("grpc.reflection.v1.ServerReflection", ALL, &["ServerReflectionInfo"]),
 ];
@@ -96,7 +98,7 @@ mod tests {
     fn coordinators_may_not_call_raft_methods() {
         for (service, method) in served_methods() {
             let of_groups = ["RaftService", "PlacementService"].iter().any(|s| service.ends_with(s));
-            let member = of_groups || ["Discover", "Join"].contains(&method.as_str());
+            let member = of_groups || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
             assert_eq!(is_allowed(Coordinator, &format!("/{service}/{method}")), !member, "{service}/{method}");
         }
     }

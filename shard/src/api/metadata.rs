@@ -30,7 +30,7 @@ impl MetadataService for Node {
         Ok(Response::new(GetMetadataResponse {
             metadata: newer.then(|| Metadata { requests: Vec::new(), ..(*metadata).clone() }),
             leaders: self.leader_hints(),
-            calibration: self.calibration(),
+            traits: self.models.traits(),
         }))
     }
 

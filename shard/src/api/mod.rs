@@ -3,11 +3,14 @@
 mod access;
 mod backup;
 mod checks;
+mod encode;
 mod errors;
 mod group_commit;
 mod list;
 mod metadata;
+mod models;
 mod placement;
+mod records;
 mod search;
 mod write;
 
@@ -133,15 +136,17 @@ shard_service! {
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
-    encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_query_picture;
+    encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_one_picture;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
     list_group(ListGroupRequest) -> ListGroupResponse = list;
     count_group(CountGroupRequest) -> CountGroupResponse = count;
-    delete_matching(DeleteMatchingRequest) -> DeleteMatchingResponse = delete_matching;
     drop_collection(DropCollectionRequest) -> DropCollectionResponse = drop_collection;
     begin_group_backup(BeginGroupBackupRequest) -> BeginGroupBackupResponse = begin_group_backup;
     read_group_backup(ReadGroupBackupRequest) -> ReadGroupBackupResponse = read_group_backup;
     import_records(ImportRecordsRequest) -> ImportRecordsResponse = import_records;
+    store_model_file(StoreModelFileRequest) -> StoreModelFileResponse = store_model_part;
+    read_model_file(ReadModelFileRequest) -> ReadModelFileResponse = read_model_part;
+    prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
     get_digests(GetDigestsRequest) -> GetDigestsResponse = digest_history;
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::error::{Reason, reason_of};
 use omma_common::ids::NodeId;
+use omma_common::models::name_in_cluster;
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as internal, DiscoverRequest, DiscoverResponse, FormCluster, Group, JoinRequest};
@@ -94,6 +95,7 @@ async fn form_cluster(node: &Node, found: &BTreeMap<NodeId, DiscoverResponse>) -
         nodes,
         groups,
         encoder_space: Some(node.encoder_space()),
+        default_model: name_in_cluster(&node.encoder.default_model().info().model),
         feature_level: found.values().map(|peer| peer.feature_level).min().unwrap_or_default(),
     };
     placement::propose(node, Command::FormCluster(form)).await

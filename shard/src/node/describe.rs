@@ -1,7 +1,6 @@
 //! How a node describes itself: to peers, coordinators and the cluster status.
 
 use omma_common::ids::METADATA_GROUP;
-use omma_encoder::{Calibration, ScoreScale};
 use omma_proto::internal::v1::{
     self as internal, CollectionCount, DiscoverResponse, GetNodeStatusResponse, LeaderHint, ReplicaState,
 };
@@ -13,9 +12,9 @@ use crate::images::StateStats;
 use crate::metadata::feature_level::NEWEST;
 
 impl Node {
-    /// The vector space of this node's encoder.
+    /// The vector space of the model that this node was started with.
     pub(crate) fn encoder_space(&self) -> VectorSpace {
-        let info = self.encoder.info();
+        let info = self.encoder.default_model().info();
         VectorSpace { id: info.space_id.clone(), dimension: info.dimension }
     }
 
@@ -25,20 +24,12 @@ impl Node {
         let clusters = metadata.encoder_space.as_ref().filter(|space| **space != own)?;
         Some(format!(
             "the model {} of the node {} has the vector space {}, and the cluster's model has {}: start the node with \
-             the --model that the cluster was formed with; another model needs a new cluster",
-            self.encoder.info().model,
+             the --model that the cluster was formed with; `omma collection add-model` adds other models",
+            self.encoder.default_model().info().model,
             self.config.advertise,
             own.id,
             clusters.id
         ))
-    }
-
-    /// What the scores of this node's model mean; `None` if that is not the cluster's model.
-    pub(crate) fn calibration(&self) -> Option<internal::Calibration> {
-        let Calibration { pictures, texts } = self.encoder.info().calibration;
-        let message = |ScoreScale { unrelated, alike }| internal::ScoreScale { unrelated, alike };
-        let calibration = internal::Calibration { pictures: pictures.map(message), texts: texts.map(message) };
-        self.model_mismatch().is_none().then_some(calibration)
     }
 
     /// This node as the cluster map lists it.
@@ -48,7 +39,7 @@ impl Node {
     }
 
     fn encoder_status(&self) -> EncoderStatus {
-        let (info, counters) = (self.encoder.info(), self.encoder.counters());
+        let (info, counters) = (self.encoder.default_model().info(), self.encoder.counters());
         EncoderStatus {
             model: info.model.clone(),
             vector_space: Some(self.encoder_space()),
@@ -84,6 +75,7 @@ impl Node {
             uptime: prost_types::Duration::try_from(self.started.elapsed()).ok(),
             encoder: Some(self.encoder_status()),
             zone: self.config.flags.zone.clone(),
+            models: self.models.status(&self.metadata.current()),
             ..NodeStatus::default()
         };
         let metadata = StateStats { digest: digest_of(&self.metadata.current()), ..StateStats::default() };
@@ -97,6 +89,7 @@ impl Node {
                 group_id,
                 collection_uid: stored.uid,
                 image_count: stored.image_count,
+                vector_counts: stored.vectors.iter().map(|(id, vector)| (*id, vector.image_count)).collect(),
                 digest: stored.digest,
                 thumbnail_bytes: stored.thumbnail_bytes,
             }));

@@ -42,7 +42,8 @@ impl HealthSource for Node {
             let (group, lag) = replicas.iter().find_map(|r| Some((r.group(), r.catching_up()?)))?;
             Some(format!("catching up: group {group} has {lag} log entries to go"))
         };
-        self.startup_step().or_else(failed).or_else(|| replacement_progress(&metadata, self.node_id)).or_else(behind)
+        let starting = self.startup_step().or_else(|| self.models.startup_step(&metadata));
+        starting.or_else(failed).or_else(|| replacement_progress(&metadata, self.node_id)).or_else(behind)
     }
 
     fn scrape(&self, out: &mut Scrape) {
@@ -80,7 +81,7 @@ impl HealthSource for Node {
         self.config.disk_space.scrape(out);
         let member = self.metadata.current().nodes.iter().any(|node| node.node_id == self.node_id);
         let (id, zone) = (self.node_id.to_string(), &*self.config.flags.zone);
-        let labels = [("node", &*id), ("zone", zone), ("device", &*self.encoder.info().device)];
+        let labels = [("node", &*id), ("zone", zone), ("device", &*self.encoder.default_model().info().device)];
         let help = "1 if this node belongs to a cluster; its labels say which node it is.";
         out.gauge("omma_node_info", help, &labels, f64::from(u8::from(member)));
     }
