@@ -163,11 +163,12 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
 
 /// Checks that unknown words lead to the command that helps, whether the search is refused or goes on without them.
 async fn unknown_words(browser: &mut Browser, port: u16) -> Result<()> {
+    const ADD_MODEL: &str = "omma collection add-model pictures siglip2";
     for (text, place) in [("a+quokka+and+a+cat", "#notice"), ("Hund", "#text-error")] {
         browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures&text={text}")).await?;
         let command =
             browser.wait(&format!("document.querySelector('{place}:not([hidden]) code').textContent")).await?;
-        ensure!(command.as_str().is_some_and(|command| command.contains(" siglip2")), "{text}: {command}");
+        ensure!(command.as_str().is_some_and(|command| command.starts_with(ADD_MODEL)), "{text}: {command}");
     }
     // Chromium logs the refusal.
     browser.problems.retain(|problem| !problem.contains("status of 400"));

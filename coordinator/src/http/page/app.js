@@ -6,6 +6,7 @@ import { startKeys } from './dialogs.js';
 import { misspelt } from './facets.js';
 import { JobLine } from './jobs.js';
 import { latestSearch } from './latest_search.js';
+import { whyNot } from './models.js';
 import { showEmpty, showInvitation, showQuery, showSum, tellError } from './panel.js';
 import { choosePicture, takePictures } from './picture_input.js';
 import { ALIKE, answerTo, hasQuery, pictureOf } from './query.js';
@@ -79,7 +80,7 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
     if (error.reason === 'NOT_CALIBRATED' && next.alike) return await go({ ...next, alike: false }, { how, from });
     if (error.aboutModel && next.models.length) {
       await refresh(collection);
-      if (mine === turn) await go({ ...next, models: [] }, { how, from, note: error.message });
+      if (mine === turn) await go({ ...next, models: [] }, { how, from, note: whyNot(next, error) });
       return;
     }
     if (error.aboutPicture && query?.file && !text) {

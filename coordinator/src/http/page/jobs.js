@@ -17,11 +17,13 @@ const title = ({ vector, kind }) => (kind === 'fill_vector' ? `Adding ${vector}`
 /** How far a job is, as phrases. */
 function phrases(job) {
   const { state, done_count: done, skipped_count: skipped, time_left: left } = job;
+  const lacking = `${plural(skipped, 'picture')} without a thumbnail must be indexed again`;
+  if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
   return [
-    state === 'waiting' ? !skipped && 'follows new pictures' : state !== 'running' && state,
-    isUnderway(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : plural(done, 'picture'),
+    state !== 'running' && state,
+    hasEnded(job) ? plural(done, 'picture') : total(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && 'starting',
     state === 'running' && left > 0 && `${lasting(left)} left`,
-    !hasEnded(job) && skipped > 0 && `${count(skipped)} without a thumbnail must be indexed again`,
+    !hasEnded(job) && skipped > 0 && lacking,
   ].filter(Boolean).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
 }
 

@@ -17,11 +17,16 @@ export function modelSwitch({ vectors = [] } = {}, { models, answer }, choose) {
   return el('label', { className: 'model' }, 'Model', list);
 }
 
+const noWords = (names) => `${inWords(names)} ${names.length === 1 ? 'takes' : 'take'} no words`;
+
+/** Why the chosen models have not answered a query. */
+export const whyNot = ({ models, text }, { reason, message }) => (text && reason === 'NO_ENCODER' ? `${noWords(models)}, so another model has searched.` : message);
+
 /** What the models of an answer have left out; else empty. */
 export function leftOut({ models, answer: { vectors = [], unseen_count: unseen } }) {
   const wordless = vectors.length ? models.filter((name) => !vectors.includes(name)) : [];
   return [
     unseen > 0 && `${vectors.length === 1 ? vectors[0] : 'One of the models'} has not seen ${plural(unseen, 'picture')} yet.`,
-    wordless.length > 0 && `${inWords(wordless)} ${wordless.length === 1 ? 'takes' : 'take'} no words.`,
+    wordless.length > 0 && `${noWords(wordless)}.`,
   ].filter(Boolean).join(' ');
 }

@@ -7,18 +7,24 @@ const CHOSEN: &str = "document.querySelector('#model').selectedOptions[0].textCo
 const HITS: &str = "document.querySelectorAll('.hit').length";
 
 /// Expects a collection `several` with four images, of which the model `tiny` lacks one; `complete` sends its picture.
-/// That model takes no words, and is not calibrated.
+/// That model takes no words.
 pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
     let Some(mut browser) = Browser::start(1280, 900).await? else { return complete().await };
     let page = format!("http://127.0.0.1:{port}/?collection=several");
-    browser.open(&format!("{page}&like=0&alike=1")).await?;
+    browser.open(&format!("{page}&like=0")).await?;
     browser.wait(&format!("{CHOSEN} === 'efficientnet-lite0'")).await?;
     let line = browser.wait("document.querySelector('#job:not([hidden])').textContent").await?;
-    ensure!(line.as_str().is_some_and(|line| line.starts_with("Adding tiny") && line.contains("1\u{a0}without")), "{line}");
+    ensure!(
+        line.as_str().is_some_and(|line| line.starts_with("Adding tiny") && line.contains("1 picture without")),
+        "{line}"
+    );
     choose(&mut browser, "tiny").await?;
     let note = browser.wait("document.querySelector('#left-out:not([hidden])').textContent").await?;
-    ensure!(note == "tiny has not seen 1 picture yet." && browser.evaluate(HITS).await? == 2, "{note}");
-    ensure!(browser.evaluate("document.querySelector('#alike, .dim')").await?.is_null(), "tiny knows no relevance");
+    ensure!(note == "tiny has not seen 1 picture yet.", "{note}");
+    browser.wait(&format!("{HITS} === 2")).await?;
+    let is_of_tiny = "fetch('v1/collections/several/search?like=0&vector=tiny').then((answer) => answer.json())
+        .then(({ hits }) => hits[0].relevance === document.querySelector('.hit').hit.relevance)";
+    ensure!(browser.evaluate(is_of_tiny).await? == true, "the relevance is that of another model");
     accessibility::check(&mut browser, "a search while a model is added").await?;
     steer_job(&mut browser).await?;
 
@@ -42,6 +48,16 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
     // Chromium logs the refusals.
     browser.problems.retain(|problem| !["status of 404", "status of 412"].iter().any(|said| problem.contains(said)));
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
+    Ok(())
+}
+
+/// Expects a vector `mine` with embeddings of the caller, whose hits have no relevance.
+pub(crate) async fn without_relevance(port: u16) -> Result<()> {
+    let Some(mut browser) = Browser::start(390, 800).await? else { return Ok(()) };
+    browser.open(&format!("http://127.0.0.1:{port}/?collection=several&like=0&alike=1")).await?;
+    browser.wait("document.querySelector('#alike').checked").await?;
+    choose(&mut browser, "mine").await?;
+    browser.wait(&format!("{HITS} === 1 && !document.querySelector('#alike, .dim')")).await?;
     Ok(())
 }
 

@@ -39,6 +39,7 @@ pub(super) async fn check(rest: &Rest) -> Result<()> {
     let ended = rest.json(412, Method::POST, &format!("{job}/pause"), Value::Null).await?;
     ensure!(ended["error"]["reason"] == "JOB_ENDED", "{ended}");
     supplied(rest).await?;
+    crate::page::models::without_relevance(rest.port).await?;
     let chosen = rest.json(200, Method::PATCH, SEVERAL, json!({ "default_vector": "efficientnet-lite0" })).await?;
     ensure!(chosen["default_vector"] == "efficientnet-lite0", "{chosen}");
     let left = rest.json(200, Method::DELETE, &format!("{SEVERAL}/vectors/tiny"), Value::Null).await?;
