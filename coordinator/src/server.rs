@@ -71,7 +71,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         .layer(AdmissionLayer {
             access: coordinator.access.clone(),
             limits: coordinator.clients.clone(),
-            role_of: |path| CALLS.role(path),
+            roles_of: |path| CALLS.roles(path),
         })
         .map_response(move |answer| transport_errors::explain(answer, max_bytes));
     let http = http.map(|listener| {

@@ -37,8 +37,8 @@ pub(crate) struct Admitted {
 pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
     pub(crate) limits: Arc<ClientLimits>,
-    /// The role that the call with a path needs; `None` if Omma has no such call.
-    pub(crate) role_of: fn(&str) -> Option<Role>,
+    /// The roles of which the call with a path needs one; `None` if Omma has no such call.
+    pub(crate) roles_of: fn(&str) -> Option<&'static [Role]>,
 }
 
 impl AdmissionLayer {
@@ -51,15 +51,17 @@ impl AdmissionLayer {
         if path == OPEN {
             return Ok(Arc::new(Caller::without_rights()));
         }
-        let role = (self.role_of)(path);
-        if role.is_none() && !FOR_ANY_CALLER.contains(&path) {
+        let roles = (self.roles_of)(path);
+        if roles.is_none() && !FOR_ANY_CALLER.contains(&path) {
             // The error does not contain the path, because a stranger's may be long.
             return Err(ApiError::new(Reason::PermissionDenied, "unknown method: check the client's version"));
         }
         let caller = self.access.caller(request.headers());
         let caller = caller.inspect_err(|e| audit_refused(request, Some("unknown"), e))?;
-        if let Some(role) = role {
-            caller.check_role(role).inspect_err(|e| audit_refused(request, caller.name.as_deref(), e))?;
+        if let Some([usual, others @ ..]) = roles
+            && others.iter().all(|other| caller.check_role(*other).is_err())
+        {
+            caller.check_role(*usual).inspect_err(|e| audit_refused(request, caller.name.as_deref(), e))?;
         }
         Ok(caller)
     }

@@ -99,22 +99,23 @@ fn of_collections(t: &mut Table) {
 }
 
 fn of_models(t: &mut Table) {
-    t.call(Read, models::list, |_| Deferred).plain(GET, "/v1/models");
+    t.call(Read, models::list, |_| Deferred).or(Admin).plain(GET, "/v1/models");
     t.call(Admin, models::upload, |_| Cluster).polled().plain(POST, "/v1/model-files");
     t.call(Admin, models::load, |_| Cluster).plain(PUT, "/v1/models/{model}");
     t.call(Admin, models::delete, |_| Cluster).plain(DELETE, "/v1/models/{model}");
 }
 
-/// A job's collection is only known from the metadata, so the handlers check the right to it.
+/// A job's collection is only known from the metadata, so the handlers check the right to it. Whoever may start a job may
+/// follow it.
 fn of_vectors_and_jobs(t: &mut Table) {
     t.call(Admin, vectors::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/vectors");
     t.call(Admin, vectors::drop, |m| Collection(&m.collection))
         .plain(DELETE, "/v1/collections/{collection}/vectors/{vector}");
-    t.call(Read, jobs::list, |_| Deferred).plain(GET, "/v1/jobs");
-    t.call(Read, jobs::get, |_| Deferred).plain(GET, "/v1/jobs/{job_id}");
-    t.call(Write, jobs::pause, |_| Deferred).plain(POST, "/v1/jobs/{job_id}/pause");
-    t.call(Write, jobs::resume, |_| Deferred).plain(POST, "/v1/jobs/{job_id}/resume");
-    t.call(Write, jobs::cancel, |_| Deferred).plain(POST, "/v1/jobs/{job_id}/cancel");
+    t.call(Read, jobs::list, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs");
+    t.call(Read, jobs::get, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs/{job_id}");
+    t.call(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
+    t.call(Write, jobs::resume, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/resume");
+    t.call(Write, jobs::cancel, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/cancel");
 }
 
 #[cfg(test)]
@@ -145,12 +146,12 @@ mod tests {
                 .iter()
                 .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
             let is_part = row.rpc.name == "UploadModelFile";
-            assert!((reads || is_part) == row.rpc.is_read && (reads || row.role != Read), "{}", row.path);
+            assert!((reads || is_part) == row.rpc.is_read && (reads || !row.roles.contains(&Read)), "{}", row.path);
         }
         for path in
             ["", "/omma.v1.SearchService/", "/omma.internal.v1.RaftService/Vote", "/omma.v1.SearchService/search"]
         {
-            assert_eq!(CALLS.role(path), None, "{path}");
+            assert_eq!(CALLS.roles(path), None, "{path}");
         }
     }
 }

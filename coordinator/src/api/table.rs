@@ -45,7 +45,8 @@ pub(crate) struct Table {
 pub(crate) struct Row {
     /// The gRPC path, such as `/omma.v1.SearchService/Search`.
     pub(crate) path: &'static str,
-    pub(super) role: Role,
+    /// Any one of them is enough; the usual one comes first.
+    pub(super) roles: Vec<Role>,
     pub(super) rpc: Rpc,
     serve: Box<Serve>,
     #[cfg(any(test, fuzzing))]
@@ -78,9 +79,9 @@ impl Table {
         Self { rows: Vec::new(), routes: Vec::new(), protocol }
     }
 
-    /// The role that the call with this gRPC path needs; `None` if there is no such call.
-    pub(crate) fn role(&self, path: &str) -> Option<Role> {
-        self.rows.iter().find(|row| row.path == path).map(|row| row.role)
+    /// The roles of which the call with this gRPC path needs one; `None` if there is no such call.
+    pub(crate) fn roles(&self, path: &str) -> Option<&[Role]> {
+        self.rows.iter().find(|row| row.path == path).map(|row| &row.roles[..])
     }
 
     /// Adds a call with one request and one answer.
@@ -148,7 +149,7 @@ impl Table {
         let rpc = Rpc { name: Req::NAME.trim_end_matches("Request"), is_read: role == Role::Read };
         self.rows.push(Row {
             path,
-            role,
+            roles: vec![role],
             rpc,
             serve,
             #[cfg(any(test, fuzzing))]
@@ -163,6 +164,12 @@ impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
     /// a read.
     pub(super) fn polled(self) -> Self {
         self.table.rows.last_mut().into_iter().for_each(|row| row.rpc.is_read = true);
+        self
+    }
+
+    /// Allows the call to another role, too.
+    pub(super) fn or(self, role: Role) -> Self {
+        self.table.rows.last_mut().into_iter().for_each(|row| row.roles.push(role));
         self
     }
 

@@ -48,7 +48,7 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
         }
     });
     let limits = ClientLimits::new(&Default::default());
-    let services = AdmissionLayer { access, limits: limits.clone(), role_of: |path| CALLS.role(path) }.layer(service);
+    let services = AdmissionLayer { access, limits: limits.clone(), roles_of: |path| CALLS.roles(path) }.layer(service);
     let page_config = PageConfig { endpoint: String::new(), maps: watch::channel(None).1 };
     (router(&CALLS.routes, &Gateway::new(services, 1 << 20, limits), page_config), arrived)
 }
@@ -73,9 +73,12 @@ async fn each_route_needs_what_its_rpc_needs() {
     let roles = [Role::Read, Role::Write, Role::Admin];
     let all = ["*".to_owned()];
     for route in &CALLS.routes {
-        let role = CALLS.role(route.rpc).unwrap();
-        let with = new_key("with", &[role], &all, None).unwrap();
-        let others: Vec<_> = roles.into_iter().filter(|other| *other != role).collect();
+        let needed = CALLS.roles(route.rpc).unwrap();
+        let with = new_key("with", &needed[..1], &all, None).unwrap();
+        let others: Vec<_> = roles.into_iter().filter(|other| !needed.contains(other)).collect();
+        if others.is_empty() {
+            continue;
+        }
         let without = new_key("without", &others, &all, None).unwrap();
         let (api, arrived) = api(&[&with, &without]);
         let ask = |key| api.clone().oneshot(request(route, "", key).body(Body::empty()).unwrap());

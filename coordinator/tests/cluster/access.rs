@@ -1,5 +1,7 @@
 //! Tests access rights over loopback gRPC with TLS, with fake shard nodes.
 
+mod calls;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
@@ -10,12 +12,10 @@ use omma_common::tls::issue::Authority;
 use omma_common::tls::{Dialer, Plaintext, ServerTrust};
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
+use omma_proto::internal::v1::JobEntry;
+use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::v1 as pb;
-use omma_proto::v1::backup_service_client::BackupServiceClient;
-use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
-use omma_proto::v1::image_service_client::ImageServiceClient;
-use omma_proto::v1::search_service_client::SearchServiceClient;
 use prost::Message;
 
 use tonic::metadata::MetadataValue;
@@ -81,116 +81,6 @@ impl As<'_> {
         };
         InterceptedService::new(channel, Box::new(add))
     }
-
-    /// Calls the method `rpc` of the public API for `collection`.
-    async fn call(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let c = || collection.to_owned();
-        let (mut collections, mut images) =
-            (CollectionServiceClient::new(self.link()), ImageServiceClient::new(self.link()));
-        let mut search = SearchServiceClient::new(self.link());
-        match rpc {
-            "CreateCollection" => {
-                let request = pb::CreateCollectionRequest { name: c(), ..Default::default() };
-                collections.create_collection(request).await.map(drop)
-            }
-            "GetCollection" => collections.get_collection(pb::GetCollectionRequest { name: c() }).await.map(drop),
-            "ListCollections" => collections.list_collections(pb::ListCollectionsRequest::default()).await.map(drop),
-            "DeleteCollection" => collections
-                .delete_collection(pb::DeleteCollectionRequest { name: c(), ..Default::default() })
-                .await
-                .map(drop),
-            "UpdateCollection" => {
-                let request = pb::UpdateCollectionRequest { name: c(), ..Default::default() };
-                collections.update_collection(request).await.map(drop)
-            }
-            "SetAlias" => {
-                let request =
-                    pb::SetAliasRequest { name: format!("{collection}-alias"), collection: c(), ..Default::default() };
-                collections.set_alias(request).await.map(drop)
-            }
-            "GetAlias" => collections.get_alias(pb::GetAliasRequest { name: c() }).await.map(drop),
-            "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
-            "DeleteAlias" => {
-                collections.delete_alias(pb::DeleteAliasRequest { name: c(), ..Default::default() }).await.map(drop)
-            }
-            "PutImages" => {
-                let request = pb::PutImagesRequest { collection: c(), ..Default::default() };
-                images.put_images(request).await.map(drop)
-            }
-            "IngestImages" => {
-                let message = pb::IngestImagesRequest { collection: c(), ..Default::default() };
-                let answers = images.ingest_images(tokio_stream::iter([message])).await?;
-                answers.into_inner().message().await.map(drop)
-            }
-            "GetImage" => {
-                let request = pb::GetImageRequest { collection: c(), id: "a".into(), ..Default::default() };
-                images.get_image(request).await.map(drop)
-            }
-            "BatchGetImages" => {
-                let request =
-                    pb::BatchGetImagesRequest { collection: c(), ids: vec!["a".into()], ..Default::default() };
-                images.batch_get_images(request).await.map(drop)
-            }
-            "DeleteImages" => {
-                let request = pb::DeleteImagesRequest { collection: c(), ids: vec!["a".into()], ..Default::default() };
-                images.delete_images(request).await.map(drop)
-            }
-            "ListImages" => {
-                images.list_images(pb::ListImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
-            }
-            "CountImages" => {
-                images.count_images(pb::CountImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
-            }
-            "DeleteMatchingImages" => {
-                let request = pb::DeleteMatchingImagesRequest { collection: c(), ..Default::default() };
-                images.delete_matching_images(request).await.map(drop)
-            }
-            "Search" => search.search(pb::SearchRequest { collection: c(), ..Default::default() }).await.map(drop),
-            "BatchSearch" => {
-                search.batch_search(pb::BatchSearchRequest { collection: c(), ..Default::default() }).await.map(drop)
-            }
-            other => self.call_cluster_or_backup(other, collection).await,
-        }
-    }
-
-    /// Calls the method `rpc` of the services for the cluster and for backups.
-    async fn call_cluster_or_backup(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let c = || collection.to_owned();
-        let (mut cluster, mut backup) = (ClusterServiceClient::new(self.link()), BackupServiceClient::new(self.link()));
-        match rpc {
-            "GetClusterStatus" => cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.map(drop),
-            // The node does not exist: a denied call must fail before the node is looked up.
-            "DrainNode" => {
-                cluster.drain_node(pb::DrainNodeRequest { node: "1:1".into(), ..Default::default() }).await.map(drop)
-            }
-            "UndrainNode" => cluster
-                .undrain_node(pb::UndrainNodeRequest { node: "1:1".into(), ..Default::default() })
-                .await
-                .map(drop),
-            "RemoveNode" => {
-                let request = pb::RemoveNodeRequest { node: "1:1".into(), ..Default::default() };
-                cluster.remove_node(request).await.map(drop)
-            }
-            "PauseMoves" => cluster.pause_moves(pb::PauseMovesRequest::default()).await.map(drop),
-            "ResumeMoves" => cluster.resume_moves(pb::ResumeMovesRequest::default()).await.map(drop),
-            "ListMoves" => cluster.list_moves(pb::ListMovesRequest::default()).await.map(drop),
-            // Zero groups are invalid, so that an allowed call fails without an effect.
-            "SetGroupCount" => cluster.set_group_count(pb::SetGroupCountRequest::default()).await.map(drop),
-            "BeginBackup" => {
-                let request = pb::BeginBackupRequest { collection: c(), ..Default::default() };
-                backup.begin_backup(request).await.map(drop)
-            }
-            "ReadBackup" => {
-                let request = pb::ReadBackupRequest { collection: c(), ..Default::default() };
-                backup.read_backup(request).await.map(drop)
-            }
-            "RestoreImages" => {
-                let request = pb::RestoreImagesRequest { collection: c(), ..Default::default() };
-                backup.restore_images(request).await.map(drop)
-            }
-            other => panic!("{other} is new: add a call of it here"),
-        }
-    }
 }
 
 /// The names of all methods of the public API, from the descriptors.
@@ -239,13 +129,46 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
         let elsewhere = reason(with(Some(&here)).call(rpc, "there").await);
         match rpc.as_str() {
             "ListCollections" | "ListAliases" => assert_eq!(elsewhere, None, "shows only what the caller may see"),
+            "ListModels" => assert_eq!(elsewhere, None, "all collections may use them"),
+            job if job.ends_with("Job") => assert_eq!(elsewhere, Some(Reason::JobNotFound), "{rpc}"),
             _ => assert_eq!(elsewhere, Some(Reason::PermissionDenied), "{rpc}"),
         }
         let mut allowed = 0;
         for role in [&read, &write, &admin] {
             allowed += usize::from(reason(with(Some(role)).call(rpc, "here").await) != Some(Reason::PermissionDenied));
         }
-        assert_eq!(allowed, 1, "exactly one role is for {rpc}");
+        let expected = match rpc.as_str() {
+            "ListJobs" | "GetJob" => 3,
+            "PauseJob" | "ResumeJob" | "CancelJob" | "ListModels" => 2,
+            _ => 1,
+        };
+        assert_eq!(allowed, expected, "the roles for {rpc}");
+    }
+}
+
+#[tokio::test]
+async fn jobs_are_shown_to_their_collections_and_filled_vectors_are_for_admins() {
+    let folder = Folder::new("jobs");
+    let (writer, line) = key(&[Role::Write], &["here"]);
+    let cluster = Cluster::start_with(|config| config.access.api_keys = Some(folder.file("keys", &line))).await;
+    let job = |id, collection: &str| JobEntry {
+        id,
+        collection: collection.into(),
+        work: Some(Work::FillVector(2)),
+        ..Default::default()
+    };
+    {
+        let metadata = &mut cluster.state.lock().metadata;
+        (metadata.jobs, metadata.version) = (vec![job(1, "here"), job(2, "there")], metadata.version + 1);
+    }
+    let mut jobs =
+        pb::job_service_client::JobServiceClient::new(As { cluster: &cluster, ca: None, header: Some(writer) }.link());
+    let listed = jobs.list_jobs(pb::ListJobsRequest::default()).await.unwrap().into_inner().jobs;
+    assert_eq!(listed.iter().map(|job| job.job_id).collect::<Vec<_>>(), [1]);
+    assert_eq!(reason(jobs.get_job(pb::GetJobRequest { job_id: 2 }).await.map(drop)), Some(Reason::JobNotFound));
+    for (job_id, expected) in [(1, Reason::PermissionDenied), (2, Reason::JobNotFound)] {
+        let cancelled = jobs.cancel_job(pb::CancelJobRequest { job_id, ..Default::default() }).await;
+        assert_eq!(reason(cancelled.map(drop)), Some(expected));
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use omma_client::Omma;
-use omma_integration_tests::client::{Client, picture_image};
+use omma_integration_tests::client::{Client, picture_image, retrying};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::{models, pictures};
 use omma_proto::v1::query::Target;
@@ -102,7 +102,7 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
     cluster.restart(0)?;
     store(client, 10..13).await?;
     let unseen = || Target::ImageId("12".into());
-    let found = search(client, unseen(), &[]).await?;
+    let found = retrying("Search", PATIENCE, || search(client, unseen(), &[])).await?;
     ensure!(found.vectors == ["dinov2"] && (found.unseen_count, found.hits.len()) == (3, 10), "{found:?}");
     let found = search(client, Target::Text("a".into()), &[]).await?;
     ensure!(found.vectors == ["clip"] && found.unseen_count == 0, "words go to the model that takes them: {found:?}");

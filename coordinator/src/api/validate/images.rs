@@ -83,10 +83,10 @@ fn named_embeddings(field: &str, image: &mut NewImage, collection: &Collection) 
         if has_picture && !vector.model.is_empty() {
             return Err(ApiError::field(field, "is computed from the picture by the vector's model: leave it out"));
         }
+        embedding(&field, &mut sent.values, vector)?;
         if vector.id == FIRST_VECTOR && matches!(image.content, Some(Content::Embedding(_))) {
             return Err(ApiError::field(field, "is given twice: the embedding without a name is for this vector"));
         }
-        embedding(&field, &mut sent.values, vector)?;
     }
     Ok(())
 }

@@ -131,7 +131,9 @@ fn oversized_maps(values: &FieldDescriptor, within: &[&str]) -> Vec<(String, Val
     let many = (0..ENTRIES).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
     let mut all = vec![(String::new(), Value::Map(many.collect()))];
     all.push(("[key]".to_owned(), map("0".repeat(BYTES), valid(&values.kind()))));
-    all.extend(oversized(values, within).into_iter().map(|(path, v)| (format!("[\"a\"]{path}"), map("a".into(), v))));
+    // The name of the collection's vector.
+    let entry = |(path, value)| (format!("[\"default\"]{path}"), map("default".into(), value));
+    all.extend(oversized(values, within).into_iter().map(entry));
     all
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use omma_common::deadline::Deadline;
-use omma_common::error::{ApiError, Reason};
+use omma_common::error::ApiError;
 use omma_common::ids::VectorId;
 use omma_proto::internal::v1::{CollectionEntry, EncodePictureRequest, PutRecord};
 use omma_proto::v1::PutEffect;
@@ -113,7 +113,7 @@ impl Step<'_> {
                         ..PutRecord::default()
                     });
                 }
-                Err(error) if is_unusable(&error) => unusable += 1,
+                Err(error) if error.reason.code() == tonic::Code::InvalidArgument => unusable += 1,
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
@@ -124,9 +124,4 @@ impl Step<'_> {
         }
         failure.map_or(Ok(unusable), Err)
     }
-}
-
-/// Whether the thumbnail itself is at fault. One that is too large may only have taken too long on a busy node.
-fn is_unusable(error: &ApiError) -> bool {
-    matches!(error.reason, Reason::InvalidPicture | Reason::UnsupportedPicture)
 }

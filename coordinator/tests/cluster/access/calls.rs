@@ -1,0 +1,149 @@
+//! One call of each method of the public API.
+
+use omma_proto::v1 as pb;
+use omma_proto::v1::backup_service_client::BackupServiceClient;
+use omma_proto::v1::cluster_service_client::ClusterServiceClient;
+use omma_proto::v1::collection_service_client::CollectionServiceClient;
+use omma_proto::v1::image_service_client::ImageServiceClient;
+use omma_proto::v1::job_service_client::JobServiceClient;
+use omma_proto::v1::model_service_client::ModelServiceClient;
+use omma_proto::v1::search_service_client::SearchServiceClient;
+use tonic::Status;
+
+use super::As;
+
+impl As<'_> {
+    /// Calls the method `rpc` of the public API for `collection`.
+    pub(super) async fn call(&self, rpc: &str, collection: &str) -> Result<(), Status> {
+        let c = || collection.to_owned();
+        let (mut collections, mut images) =
+            (CollectionServiceClient::new(self.link()), ImageServiceClient::new(self.link()));
+        let mut search = SearchServiceClient::new(self.link());
+        match rpc {
+            "CreateCollection" => {
+                let request = pb::CreateCollectionRequest { name: c(), ..Default::default() };
+                collections.create_collection(request).await.map(drop)
+            }
+            "GetCollection" => collections.get_collection(pb::GetCollectionRequest { name: c() }).await.map(drop),
+            "ListCollections" => collections.list_collections(pb::ListCollectionsRequest::default()).await.map(drop),
+            "DeleteCollection" => collections
+                .delete_collection(pb::DeleteCollectionRequest { name: c(), ..Default::default() })
+                .await
+                .map(drop),
+            "UpdateCollection" => {
+                let request = pb::UpdateCollectionRequest { name: c(), ..Default::default() };
+                collections.update_collection(request).await.map(drop)
+            }
+            "SetAlias" => {
+                let request =
+                    pb::SetAliasRequest { name: format!("{collection}-alias"), collection: c(), ..Default::default() };
+                collections.set_alias(request).await.map(drop)
+            }
+            "GetAlias" => collections.get_alias(pb::GetAliasRequest { name: c() }).await.map(drop),
+            "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
+            "DeleteAlias" => {
+                collections.delete_alias(pb::DeleteAliasRequest { name: c(), ..Default::default() }).await.map(drop)
+            }
+            "PutImages" => {
+                let request = pb::PutImagesRequest { collection: c(), ..Default::default() };
+                images.put_images(request).await.map(drop)
+            }
+            "IngestImages" => {
+                let message = pb::IngestImagesRequest { collection: c(), ..Default::default() };
+                let answers = images.ingest_images(tokio_stream::iter([message])).await?;
+                answers.into_inner().message().await.map(drop)
+            }
+            "GetImage" => {
+                let request = pb::GetImageRequest { collection: c(), id: "a".into(), ..Default::default() };
+                images.get_image(request).await.map(drop)
+            }
+            "BatchGetImages" => {
+                let request =
+                    pb::BatchGetImagesRequest { collection: c(), ids: vec!["a".into()], ..Default::default() };
+                images.batch_get_images(request).await.map(drop)
+            }
+            "DeleteImages" => {
+                let request = pb::DeleteImagesRequest { collection: c(), ids: vec!["a".into()], ..Default::default() };
+                images.delete_images(request).await.map(drop)
+            }
+            "ListImages" => {
+                images.list_images(pb::ListImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
+            }
+            "CountImages" => {
+                images.count_images(pb::CountImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
+            }
+            "DeleteMatchingImages" => {
+                let request = pb::DeleteMatchingImagesRequest { collection: c(), ..Default::default() };
+                images.delete_matching_images(request).await.map(drop)
+            }
+            "Search" => search.search(pb::SearchRequest { collection: c(), ..Default::default() }).await.map(drop),
+            "BatchSearch" => {
+                search.batch_search(pb::BatchSearchRequest { collection: c(), ..Default::default() }).await.map(drop)
+            }
+            other => self.call_cluster_or_backup(other, collection).await,
+        }
+    }
+
+    /// Calls the method `rpc` of the services for the cluster and for backups.
+    async fn call_cluster_or_backup(&self, rpc: &str, collection: &str) -> Result<(), Status> {
+        let c = || collection.to_owned();
+        let (mut cluster, mut backup) = (ClusterServiceClient::new(self.link()), BackupServiceClient::new(self.link()));
+        match rpc {
+            "GetClusterStatus" => cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.map(drop),
+            // The node does not exist: a denied call must fail before the node is looked up.
+            "DrainNode" => {
+                cluster.drain_node(pb::DrainNodeRequest { node: "1:1".into(), ..Default::default() }).await.map(drop)
+            }
+            "UndrainNode" => cluster
+                .undrain_node(pb::UndrainNodeRequest { node: "1:1".into(), ..Default::default() })
+                .await
+                .map(drop),
+            "RemoveNode" => {
+                let request = pb::RemoveNodeRequest { node: "1:1".into(), ..Default::default() };
+                cluster.remove_node(request).await.map(drop)
+            }
+            "PauseMoves" => cluster.pause_moves(pb::PauseMovesRequest::default()).await.map(drop),
+            "ResumeMoves" => cluster.resume_moves(pb::ResumeMovesRequest::default()).await.map(drop),
+            "ListMoves" => cluster.list_moves(pb::ListMovesRequest::default()).await.map(drop),
+            // Zero groups are invalid, so that an allowed call fails without an effect.
+            "SetGroupCount" => cluster.set_group_count(pb::SetGroupCountRequest::default()).await.map(drop),
+            "BeginBackup" => {
+                let request = pb::BeginBackupRequest { collection: c(), ..Default::default() };
+                backup.begin_backup(request).await.map(drop)
+            }
+            "ReadBackup" => {
+                let request = pb::ReadBackupRequest { collection: c(), ..Default::default() };
+                backup.read_backup(request).await.map(drop)
+            }
+            "RestoreImages" => {
+                let request = pb::RestoreImagesRequest { collection: c(), ..Default::default() };
+                backup.restore_images(request).await.map(drop)
+            }
+            other => self.call_vectors_or_jobs(other, collection).await,
+        }
+    }
+
+    /// Calls the method `rpc` about vectors, models or jobs. No job exists.
+    async fn call_vectors_or_jobs(&self, rpc: &str, collection: &str) -> Result<(), Status> {
+        let (collection, mut vectors) = (collection.to_owned(), CollectionServiceClient::new(self.link()));
+        let (mut models, mut jobs) = (ModelServiceClient::new(self.link()), JobServiceClient::new(self.link()));
+        match rpc {
+            "AddVector" => {
+                vectors.add_vector(pb::AddVectorRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "DropVector" => {
+                vectors.drop_vector(pb::DropVectorRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "ListModels" => models.list_models(pb::ListModelsRequest {}).await.map(drop),
+            "UploadModelFile" => models.upload_model_file(pb::UploadModelFileRequest::default()).await.map(drop),
+            "LoadModel" => models.load_model(pb::LoadModelRequest::default()).await.map(drop),
+            "DeleteModel" => models.delete_model(pb::DeleteModelRequest::default()).await.map(drop),
+            "ListJobs" => jobs.list_jobs(pb::ListJobsRequest { collection }).await.map(drop),
+            "GetJob" => jobs.get_job(pb::GetJobRequest::default()).await.map(drop),
+            "PauseJob" => jobs.pause_job(pb::PauseJobRequest::default()).await.map(drop),
+            "ResumeJob" => jobs.resume_job(pb::ResumeJobRequest::default()).await.map(drop),
+            "CancelJob" => jobs.cancel_job(pb::CancelJobRequest::default()).await.map(drop),
+            other => panic!("{other} is new: add a call of it here"),
+        }
+    }
+}
