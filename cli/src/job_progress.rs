@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use omma_client::proto::{Collection, Job, JobKind, JobState, VectorState};
-use omma_client::{ClientError, Omma};
+use omma_client::{ClientError, Omma, SearchOptions, query};
 use omma_common::shutdown::Shutdown;
 use tokio::time::{Instant, sleep};
 
@@ -108,12 +108,18 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
     let done = count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
         (JobState::Cancelled, _) => Err(CliError::Failed(format!("job {} was cancelled after {done}", job.job_id))),
-        (_, JobKind::FillVector) => Ok(filled(job, &omma.get_collection(&job.collection).await?)),
+        (_, JobKind::FillVector) => {
+            // Only an answer tells which model takes words. There is none if no model does, or if the key may not search.
+            let answer = omma.search(&job.collection, query::text("dog", 1), &SearchOptions::default()).await;
+            let for_words = answer.ok().and_then(|answer| answer.vectors.into_iter().next());
+            Ok(filled(job, &omma.get_collection(&job.collection).await?, for_words))
+        }
         _ => Ok(format!("Deleted {done}.")),
     }
 }
 
-fn filled(job: &Job, collection: &Collection) -> String {
+/// `for_words`: the vector that answers searches by words.
+fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> String {
     let (name, model, default) = (&collection.name, &job.vector, &collection.default_vector);
     let Some(vector) = collection.vectors.iter().find(|vector| vector.name == *model) else {
         return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);
@@ -136,6 +142,9 @@ fn filled(job: &Job, collection: &Collection) -> String {
             "Until then, {default} stays the default; `omma collection update {name} --default-model {model}` switches now."
         ),
         _ if default != model => format!("The default is {default}; `omma search --model {model}` uses this one."),
+        _ if let Some(other) = for_words.filter(|other| other != model) => {
+            format!("It is the default now, but takes no words: those still go to {other}.")
+        }
         [old] if !vector.background => format!(
             "It is the default now. `omma collection drop-model {name} {}` frees the space of the other model.",
             old.name

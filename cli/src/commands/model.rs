@@ -12,10 +12,11 @@ use super::Context;
 use crate::exit::{CliError, blocking};
 use crate::handover::{self, MODEL_HELP};
 use crate::hub::{self, Record, Repository};
+use crate::output::note;
 use crate::table::Table;
 use crate::text::thousands;
 
-const OTHER_MODELS: &str = "any other size of SigLIP, SigLIP 2, CLIP or DINOv2 goes by its repository, OWNER/NAME";
+const OTHER_MODELS: &str = "Any other size of SigLIP, SigLIP 2, CLIP or DINOv2 goes by its repository, OWNER/NAME";
 
 /// How long `omma model list` waits for a cluster, which it does not need.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -100,7 +101,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     let name = args.name.as_str();
     let repository = models::repository(name).ok_or_else(|| {
         let names = RECOMMENDED.map(|model| model.name).join(", ");
-        CliError::Usage(format!("there is no model {name:?}; there are {names}, and {OTHER_MODELS}"))
+        CliError::Usage(format!("there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS}"))
     })?;
     let no_cache = || CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into());
     let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
@@ -117,6 +118,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     let record = existing(Record::read(&folder), repository, commit.as_deref()).map_err(|content| {
         CliError::Usage(format!("{} exists, and has {content}; name a new folder with --to", folder.display()))
     })?;
+    note(format!("Checking the files of {name} …"));
     let check = move || match record.damaged_file(&folder) {
         Some(file) => Err(CliError::Failed(format!(
             "{file} in {} is missing or damaged: delete that folder, and fetch the model again",
@@ -180,14 +182,15 @@ async fn list(context: &Context) -> Result<(), CliError> {
             let cells = [model.name, model.purpose, model.repository, &size, model.licence, measured, there];
             table.row(cells.map(str::to_owned));
         }
-        let built_in = "The built-in model needs no download; it finds things by their English names, not scenes.";
+        let built_in = "The built-in efficientnet-lite0 needs no download; it finds things by their English names, not scenes.\n\
+                        efficientnet-lite0-512 is the same with embeddings that take less than half of the memory.";
         let of_cluster = match &cluster {
             Some(Ok((models, collections))) => format!("\n\nIn the cluster:\n{}", cluster_table(models, collections)),
             Some(Err(error)) if !omma_sync::is_unavailable(error) => format!("\n\nThe cluster's are unknown: {error}"),
             _ => String::new(),
         };
-        let how = "`omma collection add-model COLLECTION NAME` adds one to a collection";
-        format!("{}\n{how}; {OTHER_MODELS}.\n{built_in}{of_cluster}", table.render())
+        let how = "`omma collection add-model COLLECTION NAME` adds a model to a collection.";
+        format!("{}\n{OTHER_MODELS}.\n{built_in}\n{how}{of_cluster}", table.render())
     };
     context.output.result(json, human)
 }

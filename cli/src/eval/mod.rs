@@ -95,7 +95,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
                 side.name
             )));
         }
-        tell_missing(&labels, side, &outcome);
+        tell_missing(&labels, side, &outcome, outcomes.last());
         outcomes.push(outcome);
     }
     let sheet = match args.worst {
@@ -165,12 +165,14 @@ fn by_id(named: HashMap<String, String>, prefix: &str) -> Labels {
     named.into_iter().map(|(name, class)| (id(&name), class)).collect()
 }
 
-fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome) {
+/// Says what distorts the figures, unless the side `before` had the same gaps.
+fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Option<&Outcome>) {
     let missing = labels.len() - outcome.images;
-    if missing > 0 {
-        note(format!("omma: {} is without {} of {} labelled images", side.name, missing, labels.len()));
+    if missing > 0 && before.is_none_or(|before| before.images != outcome.images) {
+        let name = if side.vectors.is_empty() { &side.name } else { &side.collection };
+        note(format!("omma: {name} is without {missing} of {} labelled images", labels.len()));
     }
-    if outcome.alone > 0 {
+    if outcome.alone > 0 && before.is_none_or(|before| before.alone != outcome.alone) {
         note(format!(
             "omma: {} not measured, being the only ones of their class",
             count(outcome.alone as u64, "image was", "images were")

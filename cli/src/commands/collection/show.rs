@@ -10,13 +10,13 @@ use crate::text::{count, thousands};
 
 /// One collection, of whose images so many have `expired`.
 pub(super) fn describe(collection: &Collection, expired: u64) -> String {
-    let images = collection.image_count.map(|n| format!(" has {} and", count(n, "image", "images")));
+    let images = collection.image_count.map(|n| format!(", with {}", count(n, "image", "images")));
     let created = collection.create_time.map(|time| prost_types::Timestamp { nanos: 0, ..time });
     format!(
-        "{}{} was created at {}.\n\n{}{}",
+        "Collection {}, created at {}{}\n\n{}{}",
         collection.name,
-        images.unwrap_or_default(),
         created.unwrap_or_default(),
+        images.unwrap_or_default(),
         rows(std::slice::from_ref(collection), false),
         expiry(collection, expired)
     )

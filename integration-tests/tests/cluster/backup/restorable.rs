@@ -122,6 +122,7 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
     (settings.name, settings.uid, settings.create_time) = Default::default();
     // These include expired images until they are deleted.
     (settings.image_count, settings.digest, settings.thumbnail_bytes) = Default::default();
+    settings.vectors.iter_mut().for_each(|vector| vector.image_count = None);
     let options = ListOptions { include_embedding: true, include_thumbnail: true, ..ListOptions::default() };
     let mut images = Vec::new();
     let take = |image| {

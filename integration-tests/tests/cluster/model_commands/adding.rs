@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{BUILT_IN, Home, PICTURES, said};
+use super::{BUILT_IN, Home, PICTURES, copy_model, said};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
@@ -12,7 +12,7 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
     home.says("index pictures", "6 new")?;
     home.fails("collection add-model photos tiny/mistyped", "there is no folder")?;
     home.fails("collection add-model photos pictures", "has no model.onnx")?;
-    home.says("collection add-model photos tiny/siglip", "It is the default now")?;
+    home.says("collection add-model photos tiny/siglip", "default now. `omma collection drop-model photos eff")?;
     let again = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
     ensure!(!again.contains("Handing"), "{again}");
 
@@ -39,10 +39,7 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
     ensure!(answer["hits"][0]["id"] == "moved.jpg" && answer["hits"].as_array().map(Vec::len) == Some(7), "{answer}");
 
     // Other weights in a folder of the same name are never taken for the cluster's.
-    std::fs::create_dir(home.folder.join("siglip"))?;
-    for file in std::fs::read_dir(home.folder.join("tiny/dinov2"))?.flatten() {
-        std::fs::copy(file.path(), home.folder.join("siglip").join(file.file_name()))?;
-    }
+    copy_model("dinov2", &home.folder.join("siglip"))?;
     home.fails("collection add-model photos ./siglip", "--as")?;
     home.says("model add ./siglip --as other", "has the model other")?;
     home.fails("model delete siglip", "siglip")?;
@@ -63,7 +60,7 @@ async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
     home.says("search pictures/1.jpg --model dinov2", "dinov2 has not seen 6 images")?;
     home.says("index pictures/1.jpg", "1 with new embeddings")?;
     home.says("index pictures", "5 with new embeddings, 1 unchanged")?;
-    home.says("jobs wait 1", "It is the default now")?;
+    home.says("jobs wait 1", "It is the default now, but takes no words: those still go to efficientnet-lite0")?;
     ensure!(home.json("index pictures")?["bytes_sent"] == 0);
 
     // A run that watches the folder notices the next model by itself.

@@ -3,8 +3,9 @@
 use anyhow::{Result, ensure};
 use omma_client::proto::Collection;
 use omma_client::{amendment, image_from_embedding};
+use serde_json::{Map, Value};
 
-use super::{BUILT_IN, Home};
+use super::{BUILT_IN, Home, copy_model};
 
 fn vectors(collection: &Collection) -> Vec<(&str, &str, bool, u64)> {
     collection.vectors.iter().map(|v| (v.name.as_str(), v.model.as_str(), v.background, v.image_count())).collect()
@@ -30,13 +31,12 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     // This machine first has no such model, then another one of that name, and at last the right one.
     home.fails("restore --from first", "omma model add")?;
     let fetched = home.folder.join("cache/models/someone/siglip");
-    std::fs::create_dir_all(home.folder.join("cache/models/someone"))?;
-    std::os::unix::fs::symlink(home.folder.join("tiny/dinov2"), &fetched)?;
+    copy_model("dinov2", &fetched)?;
     home.fails("restore --from first", "on this machine is another")?;
     ensure!(omma.list_collections().await?.is_empty() && home.models().await? == [BUILT_IN]);
     home.says("restore --from first --as bare --without-models", "no model for the vector words")?;
-    std::fs::remove_file(&fetched)?;
-    std::os::unix::fs::symlink(home.folder.join("tiny/siglip"), &fetched)?;
+    std::fs::remove_dir_all(&fetched)?;
+    copy_model("siglip", &fetched)?;
     home.says("restore --from first --as again", "6 images restored")?;
 
     let restored = omma.get_collection("again").await?;
@@ -62,4 +62,28 @@ async fn a_restore_goes_on_with_a_model_that_had_not_seen_all_images() -> Result
     let done = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
     ensure!(done.contains("The default is efficientnet-lite0"), "{done}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_from_before_named_vectors_is_restored() -> Result<()> {
+    let home = Home::start("format-1").await?;
+    home.says("index pictures", "6 new")?;
+    home.says("backup photos --to backup", "6 images")?;
+    let path = home.folder.join("backup/manifest.json");
+    let text = std::fs::read_to_string(&path)?;
+    let mut manifest: Map<String, Value> = serde_json::from_str(&text[text.find('{').unwrap_or_default()..])?;
+    ensure!(manifest.remove("vectors").and(manifest.remove("default_vector")).is_some(), "{text}");
+    manifest["format"] = 1.into();
+    let write = |manifest: &Map<String, Value>| {
+        let json = Value::from(manifest.clone()).to_string();
+        std::fs::write(&path, format!("blake3 {}\n{json}", blake3::hash(json.as_bytes())))
+    };
+    write(&manifest)?;
+    home.says("restore --from backup --as again", "6 images restored")?;
+    ensure!(home.json("search pictures/2.jpg -c again")?["hits"][0]["id"] == "2.jpg");
+
+    manifest["vector_space"] = "omma-enc-0000000000000000".into();
+    write(&manifest)?;
+    home.says("restore --from backup --as other", "the cluster has no model for the vector")?;
+    home.says("collection add-model other efficientnet-lite0", "It is the default now").map(drop)
 }

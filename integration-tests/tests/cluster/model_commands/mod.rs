@@ -3,7 +3,7 @@
 mod adding;
 mod backups;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const BUILT_IN: &str = "efficientnet-lite0";
 const PICTURES: u64 = 6;
 
-/// A server, and the home of its user. That has the folder `pictures`, and links to the tiny models in `tiny`.
+/// A server, and the home of its user. That has the folder `pictures`, and the tiny models in `tiny`.
 struct Home {
     folder: PathBuf,
     endpoint: String,
@@ -35,7 +35,9 @@ impl Home {
         let folder = target_folder()?.join("cluster-data").join(format!("commands-{name}-{}", std::process::id()));
         std::fs::create_dir_all(folder.join("pictures"))?;
         let watchdog = Watchdog::over(&folder)?;
-        std::os::unix::fs::symlink(repository().join("shard/encoder/models/fixtures/publishers"), folder.join("tiny"))?;
+        for name in ["siglip", "clip", "dinov2"] {
+            copy_model(name, &folder.join("tiny").join(name))?;
+        }
         let address = format!("127.0.0.1:{}", free_port()?);
         let arguments = vec![
             "serve".to_owned(),
@@ -111,6 +113,15 @@ impl Home {
     async fn models(&self) -> Result<Vec<String>> {
         Ok(self.client().await?.list_models().await?.models.into_iter().map(|model| model.name).collect())
     }
+}
+
+/// Copies a tiny model. Its own folder has links to elsewhere, which the command refuses.
+fn copy_model(name: &str, to: &Path) -> Result<()> {
+    std::fs::create_dir_all(to)?;
+    for file in std::fs::read_dir(repository().join("shard/encoder/models/fixtures/publishers").join(name))?.flatten() {
+        std::fs::copy(file.path(), to.join(file.file_name()))?;
+    }
+    Ok(())
 }
 
 async fn said(process: &Process, what: &str) -> Result<()> {
