@@ -42,9 +42,9 @@ impl TextEncoder {
         match model.is_built_in().then(|| Words::built_in(model.projection.clone())).flatten() {
             Some(words) => Self::Words(words),
             None => Self::Missing(no_encoder(format!(
-                "the model {name} has no text tower, so pictures cannot be found by words. Search with a picture, or take a \
-                 model that has one (`omma model list`). For an ONNX export, put its text_model.onnx and tokenizer.json beside \
-                 the image tower and restart the node (stored collections stay valid)"
+                "the model {name} has no text tower, so pictures cannot be found by words. Search with a picture, or add a \
+                 model that has one (`omma model list`, `omma collection add-model`). An ONNX export needs its text_model.onnx and \
+                 tokenizer.json beside the image tower"
             ))),
         }
     }

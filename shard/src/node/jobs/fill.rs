@@ -36,8 +36,9 @@ impl Step<'_> {
             vectors::put(self.shard, &entry, Vec::new()).await?;
         }
         let still_owns = self.begin_read().await?;
-        let most =
-            ((self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize).max(self.in_flight()).min(MAX_PICTURES);
+        let in_step_time = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
+        // The first step only counts, so that people see at once how much there is to do.
+        let most = self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight()).min(MAX_PICTURES));
         let (state, slots, cursor) = (self.shard.state.clone(), self.slots.clone(), self.part.cursor);
         let lacking = blocking(move || state.lacking(uid, vector, &slots, cursor, most)).await?;
         still_owns()?;

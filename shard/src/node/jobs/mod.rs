@@ -4,9 +4,10 @@
 mod delete;
 mod fill;
 mod progress;
+mod report;
 
 use std::collections::HashSet;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -15,12 +16,11 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob};
+use omma_proto::internal::v1::{JobEntry, JobPart};
 use tokio::sync::Semaphore;
 
-use super::{LocalReplica, Node, peers};
+use self::report::Reporter;
+use super::{LocalReplica, Node};
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
 
@@ -76,32 +76,31 @@ pub(super) async fn drive(node: &Node) {
 
 /// Takes steps for as long as this node leads the group, and the job has work in it.
 async fn work(node: &Node, id: u64, group: GroupId, fills: &Semaphore) {
-    let mut known: Option<JobPart> = None;
+    let mut reporter = Reporter::new(node, id);
+    let mut part = JobPart::default();
     loop {
         let metadata = node.metadata.current();
         let job = metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group));
         let shard = node.local_replica(group).filter(|shard| shard.replica.status().role == Role::Leader);
-        let (Some(job), Some(shard)) = (job, shard) else { return };
+        let (Some(job), Some(shard)) = (job, shard) else { return reporter.finish(&mut part).await };
         let slots = progress::slots_of(&metadata, group);
-        let mut part =
-            known.take().filter(|part| part.slots == slots).unwrap_or_else(|| progress::resume(job, group, slots));
+        if part.slots != slots {
+            part = progress::resume(job, group, slots);
+        }
         let (begun, slots) = (Instant::now(), slot_set(slots));
         let mut step = Step { node, shard: &shard, uid: job.collection_uid, slots, part: &mut part, done_count: 0 };
         let (result, done_count) = (step.take(job, fills).await, step.done_count);
         drop(shard);
-        progress::note_step(&mut part, done_count, begun.elapsed(), result.as_ref().err());
-        if done_count > 0 || !progress::is_reported(job, &part) {
-            part.report_time = Some(SystemTime::now().into());
-            // If the report is lost, so is its count. The next one says how far the job is.
-            let _ = propose(node, ReportJob { job_id: id, part: Some(part.clone()), done_count }).await;
-        }
+        let took = begun.elapsed();
+        progress::note_step(&mut part, done_count, took, result.as_ref().err());
+        reporter.note_step(job, &mut part, done_count).await;
         let wait = match result {
             Err(_) => RETRY_WAIT,
-            Ok(()) if part.finished && done_count == 0 => TICK.max(begun.elapsed() * 10).min(10 * STEP_TIME),
+            // Looking for work may be dear while slots move.
+            Ok(()) if part.finished && done_count == 0 => (took * 10).clamp(TICK, 10 * STEP_TIME),
             Ok(()) if part.finished => TICK,
             Ok(()) => Duration::ZERO,
         };
-        known = Some(part);
         tokio::time::sleep(wait).await;
     }
 }
@@ -111,7 +110,7 @@ impl Step<'_> {
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
                 // This node's metadata may not show yet that the job is cancelled.
-                propose(self.node, ReportJob { job_id: job.id, ..ReportJob::default() }).await?;
+                report::confirm(self.node, job.id).await?;
                 self.delete(filter).await
             }
             Some(Work::FillVector(vector)) => self.fill(*vector, fills).await,
@@ -126,30 +125,5 @@ impl Step<'_> {
             self.shard.replica.read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT)).await?;
         let still_owns = self.shard.state.owns(&self.slots)?;
         Ok(move || Ok(still_owns()?))
-    }
-}
-
-/// Sends a report to the leader of the metadata, again if its outcome is unknown.
-async fn propose(node: &Node, report: ReportJob) -> Result<(), ApiError> {
-    let command = MetadataCommand { command: Some(Command::ReportJob(report)), request: None };
-    let (deadline, mut backoff) = (Deadline::after(PROPOSAL_TIMEOUT), omma_common::retry::Backoff::in_cluster());
-    let outcome = loop {
-        let leader = node.metadata_replica.status().leader.filter(|leader| *leader != node.node_id);
-        let answer = match leader.and_then(|leader| node.addresses.get(leader)) {
-            None => node.propose(command.clone(), deadline).await.ok(),
-            Some(address) => {
-                let request = ProposeMetadataRequest { command: Some(command.clone()) };
-                peers::propose_metadata(&node.dialer, &address, request).await.ok().and_then(|answer| answer.outcome)
-            }
-        };
-        match answer {
-            Some(answer) => break answer.outcome,
-            None if backoff.sleep(deadline).await => {}
-            None => return Err(ApiError::new(Reason::GroupUnavailable, "the metadata group has no leader")),
-        }
-    };
-    match outcome {
-        Some(Outcome::Done(_)) => Ok(()),
-        _ => Err(ApiError::new(Reason::JobEnded, "the job is paused or has ended")),
     }
 }

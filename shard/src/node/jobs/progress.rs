@@ -51,12 +51,12 @@ pub(super) fn note_step(part: &mut JobPart, done_count: u64, took: Duration, err
     part.problem = problem[..problem.floor_char_boundary(MAX_PROBLEM_BYTES)].to_owned();
 }
 
-/// Whether the metadata say all that matters of `part`. The cursor alone is not worth a report.
-pub(super) fn is_reported(job: &JobEntry, part: &JobPart) -> bool {
-    let facts = |p: &JobPart| (p.group_id, p.finished, p.remaining_count, p.skipped_count);
+/// The report in the metadata that says the same as `part` about the job's state, if there is one.
+pub(super) fn reported<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
+    let state = |p: &JobPart| (p.group_id, p.finished.then_some(p.skipped_count));
     job.parts
         .iter()
-        .any(|known| known.slots == part.slots && facts(known) == facts(part) && known.problem == part.problem)
+        .find(|known| known.slots == part.slots && state(known) == state(part) && known.problem == part.problem)
 }
 
 #[cfg(test)]
