@@ -139,7 +139,8 @@ shard:
     # What happens to the disks of removed pods. Delete loses data if pods are removed without draining.
     # @schema {enum: [Retain, Delete]}
     whenScaled: Retain
-  # Another model than the built-in one: a folder from `omma model get siglip2 --to FOLDER`. It cannot change after the first install.
+  # Another model than the built-in one: a folder from `omma model get siglip2 --to FOLDER`. It is the default of new collections
+  # for good; `omma collection add-model` adds others.
   model:
     # Volume with the model, such as {persistentVolumeClaim: {claimName: models, readOnly: true}}.
     volume: {}

@@ -90,7 +90,8 @@ impl TargetResolver<'_> {
     fn resolve_colours_only(&self, encoded: EncodedQuery) -> Result<EncodedQuery, ApiError> {
         if !encoded.unknown_words.is_empty() {
             let words: Vec<_> = encoded.unknown_words.iter().map(|word| format!("{word:?}")).collect();
-            let text = format!("the model does not know {}. {SENTENCES_ADVICE}", words.join(", "));
+            let advice = SENTENCES_ADVICE.replace("COLLECTION", &self.reader.collection.entry.name);
+            let text = format!("the model does not know {}. {advice}", words.join(", "));
             return Err(ApiError::new(Reason::InvalidArgument, text));
         }
         let dimension = dimension(self.vector);

@@ -20,7 +20,7 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
         MetadataRefusal::VectorNotFound => (Reason::VectorNotFound, "has no vector of this name"),
         MetadataRefusal::VectorExists => (
             Reason::VectorExists,
-            "has a vector of this name or this model already, with other settings: drop it first",
+            "has a vector of this name or this model already, with other settings: `omma collection get` shows them",
         ),
         MetadataRefusal::VectorInUse => (
             Reason::VectorInUse,

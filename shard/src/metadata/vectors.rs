@@ -62,7 +62,11 @@ pub(super) fn add(metadata: &mut Metadata, add: AddVector) -> Applied {
         false => (true, VectorState::Filling),
     };
     let id = insert(&mut entry, &metadata.models, new, state)?;
-    let collection = entry.collection.clone().unwrap_or_default();
+    let collection = entry.collection.get_or_insert_default();
+    // A restore creates its vectors as ready. One that is filled again must not take the default's place before that is done.
+    let is_refilled = |v: &&mut NamedVector| v.id == id && v.name != collection.default_vector;
+    collection.vectors.iter_mut().filter(is_refilled).for_each(|vector| vector.set_state(state));
+    let collection = collection.clone();
     let job_id = if has_model { jobs::start(metadata, &collection, Work::FillVector(id), add.time)? } else { 0 };
     *live_entry(metadata, &add.collection)? = entry;
     Ok(Effect { collection, job_id, changed: true })

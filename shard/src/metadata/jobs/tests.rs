@@ -102,6 +102,22 @@ fn a_vector_takes_over_once_every_slot_is_filled() {
 }
 
 #[test]
+fn a_vector_that_is_filled_again_takes_over_only_afterwards() {
+    let mut c = Cluster::new();
+    c.0.collections.clear();
+    let create = CreateCollection {
+        name: "c".into(),
+        vectors: vec![vector("old", false), vector("new", false)],
+        ..Default::default()
+    };
+    c.run(Command::CreateCollection(create)).unwrap();
+    let job = c.add(false).unwrap();
+    assert_eq!(c.drop("old"), Err(MetadataRefusal::VectorInUse));
+    c.finish(job, (0, 4095), 0);
+    assert_eq!(c.stand(job), (JobState::Done, "new"));
+}
+
+#[test]
 fn a_paused_job_counts_its_last_step_and_ends_when_it_is_resumed() {
     let mut c = Cluster::new();
     let job = c.add(false).unwrap();
