@@ -86,7 +86,9 @@ pub fn name_in_cluster(name: &str) -> String {
     }
     let allowed = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c.to_ascii_lowercase() } else { '-' };
     let name = last(name).chars().skip_while(|c| !c.is_ascii_alphanumeric()).map(allowed);
-    Some(name.take(MAX_COLLECTION_NAME_BYTES).collect::<String>()).filter(|name| !name.is_empty()).unwrap_or("model".into())
+    Some(name.take(MAX_COLLECTION_NAME_BYTES).collect::<String>())
+        .filter(|name| !name.is_empty())
+        .unwrap_or("model".into())
 }
 
 /// Whether `name` can be one part of a path or URL as it is.

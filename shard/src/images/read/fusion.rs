@@ -37,7 +37,7 @@ impl NearestSearch<'_> {
             }
         }
         let mut top = TopK::new(k);
-        candidates.into_values().for_each(|candidate| _ = top.push(candidate));
+        candidates.into_values().for_each(|candidate| top.push(candidate));
         Ok(top.into_sorted())
     }
 }
