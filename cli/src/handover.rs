@@ -29,6 +29,12 @@ pub(crate) async fn model(omma: &Omma, named: &str, spare_name: Option<&str>) ->
     // Other repositories of the same name may have different owners, so only their files can tell.
     let name = models::recommended(named).map_or(named, |model| model.name);
     if let Some(model) = known.iter().find(|model| model.name == name) {
+        if let Some(folder) = fetched(name).filter(|_| !model.files.is_empty())
+            && let Ok(local) = read(folder).await
+            && local.files() == model.files
+        {
+            restore_files(omma, &local).await?;
+        }
         return Ok(model.clone());
     }
     if is_built_in(named) {
@@ -45,11 +51,15 @@ pub(crate) async fn if_at_hand(omma: &Omma, name: &str, spare_name: &str) -> Res
     if is_built_in(name) {
         return load(omma, name, &[]).await.map(Some);
     }
-    let inside = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let cache = omma_common::cache::folder().map(|cache| cache.join("models"));
-    let mut fetched = cache.into_iter().flat_map(inside).flat_map(inside);
-    let Some(folder) = fetched.find(|folder| name_of_folder(folder) == name) else { return Ok(None) };
+    let Some(folder) = fetched(name) else { return Ok(None) };
     from_folder(omma, &omma.list_models().await?.models, name, folder, Some(spare_name)).await.map(Some)
+}
+
+/// The folder of a model that was fetched to this machine, and that a cluster would call `name`.
+fn fetched(name: &str) -> Option<PathBuf> {
+    let inside = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let cache = omma_common::cache::folder()?.join("models");
+    inside(cache).flat_map(inside).find(|folder| name_of_folder(folder) == name)
 }
 
 fn is_built_in(name: &str) -> bool {
@@ -74,9 +84,9 @@ async fn from_folder(
     folder: PathBuf,
     spare_name: Option<&str>,
 ) -> Result<Model, CliError> {
-    let read = move || Ok::<_, CliError>(ModelFolder::read(&folder, own_files(&folder)?)?);
-    let local = blocking("reading the model", read).await??;
+    let local = read(folder).await?;
     if let Some(model) = known.iter().find(|model| model.files == local.files()) {
+        restore_files(omma, &local).await?;
         return Ok(model.clone());
     }
     let namesake = |name: &str| known.iter().find(|model| model.name == name);
@@ -92,6 +102,18 @@ async fn from_folder(
     bar.finish_and_clear();
     uploaded?;
     load(omma, name, local.files()).await
+}
+
+async fn read(folder: PathBuf) -> Result<ModelFolder, CliError> {
+    blocking("reading the model", move || Ok(ModelFolder::read(&folder, own_files(&folder)?)?)).await?
+}
+
+/// Sends those files of a model of the cluster that it has lost, which are usually none. Using a model needs no right to that.
+async fn restore_files(omma: &Omma, local: &ModelFolder) -> Result<(), CliError> {
+    match omma.upload_model(local, drop).await {
+        Err(error) if error.reason() != Some(Reason::PermissionDenied) => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 async fn load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {

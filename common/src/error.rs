@@ -62,7 +62,7 @@ reasons! {
     CollectionExists = "COLLECTION_EXISTS", AlreadyExists, None;
     /// The name belongs to a collection that is still being deleted.
     CollectionDeleting = "COLLECTION_DELETING", Aborted, Some(200);
-    /// The cluster has the maximum number of collections.
+    /// The cluster has the maximum number of collections, of aliases or of models.
     TooManyCollections = "TOO_MANY_COLLECTIONS", ResourceExhausted, None;
     /// The collection has an alias, which must be switched to another one or deleted first. Metadata: `alias`.
     CollectionInUse = "COLLECTION_IN_USE", FailedPrecondition, None;

@@ -37,7 +37,8 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
         }
         let deleted = job.done_count;
         if deleted == 0 {
-            tell_wrong_name(&omma, collection, compared(&filter)).await?;
+            // This is only a hint, and a key that may write need not be allowed to read.
+            let _ = tell_wrong_name(&omma, collection, compared(&filter)).await;
         }
         (deleted, 0)
     } else {

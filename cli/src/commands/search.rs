@@ -223,7 +223,9 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
     }
     if answer.unseen_count > 0 {
         let (unseen, models) = (count(answer.unseen_count, "image", "images"), answer.vectors.join(" or "));
-        out.push_str(&format!("\nHits may be missing: {models} has not seen {unseen} yet. See `omma jobs`.\n"));
+        out.push_str(&format!(
+            "\nHits may be missing: {models} has not seen {unseen} yet. `omma jobs` shows whether a job follows.\n"
+        ));
     }
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));

@@ -38,7 +38,11 @@ pub(super) fn choose(
     }
     let (default, others): (Vec<_>, Vec<_>) =
         collection.vectors.iter().partition(|vector| vector.name == collection.default_vector);
-    let is_usable = |vector: &&NamedVector| each && vector.state() == VectorState::Ready && vector.image_count() > 0;
+    let is_usable = |vector: &&NamedVector| {
+        // A model can encode a query that lacks its vector; nothing can do that for a supplied one.
+        let least = if vector.model.is_empty() { collection.image_count() } else { 1 };
+        each && vector.state() == VectorState::Ready && vector.image_count() >= least
+    };
     let mut chosen: Vec<_> =
         default.into_iter().chain(others.into_iter().filter(is_usable)).map(Combination::of).collect();
     for combination in asked {

@@ -13,3 +13,8 @@ pub(crate) const LOOKUPS: usize = 4;
 pub(crate) fn by_id(stored: Vec<Image>) -> HashMap<String, Image> {
     stored.into_iter().map(|image| (image.id.clone(), image)).collect()
 }
+
+/// Whether an image was stored as an embedding, and a model needs its picture. Sending that replaces no other one.
+pub(crate) fn waits_for_first_picture(image: &Image) -> bool {
+    image.needs_picture && image.content_digest.is_empty()
+}

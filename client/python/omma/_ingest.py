@@ -235,7 +235,8 @@ class Ingest:
         for entry in entries:
             image, stored = entry.request.image, stored_images.get(entry.request.image.id)
             is_same = bool(stored and image.picture and blake3(image.picture).digest() == stored.content_digest)
-            if stored and not is_same and not self._may_replace:
+            waits_for_first_picture = stored and image.picture and stored.needs_picture and not stored.content_digest
+            if stored and not (is_same or waits_for_first_picture or self._may_replace):
                 conflicts.append(entry)
                 continue
             if stored and not entry.replaces_attributes:

@@ -76,7 +76,7 @@ _ADVICE = {
     "DISK_FULL": "free space on the server's disk",
     "OUTCOME_UNKNOWN": "try again",
     "DEADLINE_EXCEEDED": "allow more time with connect(timeout=…); a write may still take effect",
-    "TOO_MANY_COLLECTIONS": "delete a collection first",
+    "TOO_MANY_COLLECTIONS": "delete one first",
     "DATA_LOSS": "see the server's log",
     "INTERNAL": "see the server's log",
     "UNIMPLEMENTED": "the server does not know this call: is it an Omma server of the same version?",
@@ -231,7 +231,7 @@ class OverloadedError(OmmaError):
     - `INDEX_BEHIND`: too many new images wait to be indexed.
     - `DISK_FULL`: the disks of the server are nearly full.
     - `MESSAGE_TOO_LARGE`: the request has too many bytes.
-    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections.
+    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, of aliases or of models.
     """
 
 

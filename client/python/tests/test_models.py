@@ -80,6 +80,9 @@ def test_a_background_model_follows_the_writes_until_it_is_cancelled(db: omma.Cl
 
     job = asyncio.run(add())
     assert job.state == "waiting" and photos.info().models[COMPACT].background
+    photos.put("early", draw(2))
+    assert db.jobs.wait(job).state == "waiting" and photos.search(draw(2), model=COMPACT).unseen_count == 0
+    photos.delete("early")
     assert db.jobs.cancel(job).state == db.jobs.wait(job).state == "cancelled"
     photos.put("a", draw(1))
     hits = photos.search(draw(1), model=COMPACT)

@@ -138,7 +138,7 @@ fn find(listed: &[pb::Model], wanted: &pb::Model) -> Result<Option<pb::Model>, A
 }
 
 fn too_many() -> ApiError {
-    let text = format!("the cluster already has the maximum of {MAX_MODELS} models: drop one first");
+    let text = format!("the cluster already has the maximum of {MAX_MODELS} models");
     ApiError::new(Reason::TooManyCollections, text).with_limit("models", MAX_MODELS)
 }
 

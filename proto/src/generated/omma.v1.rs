@@ -4414,7 +4414,7 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Resumes a job where it was paused.
+        /// Resumes a job where it was paused. Here, as in PauseJob and CancelJob, a repeated request returns the job as it is now.
         pub async fn resume_job(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeJobRequest>,
@@ -4502,7 +4502,7 @@ pub mod job_service_server {
             tonic::Response<super::PauseJobResponse>,
             tonic::Status,
         >;
-        /// Resumes a job where it was paused.
+        /// Resumes a job where it was paused. Here, as in PauseJob and CancelJob, a repeated request returns the job as it is now.
         async fn resume_job(
             &self,
             request: tonic::Request<super::ResumeJobRequest>,
@@ -5650,7 +5650,8 @@ pub struct NewImage {
     #[prost(bool, tag = "7")]
     pub if_absent: bool,
     /// Embeddings that were computed elsewhere, by the names of their vectors. They may stand alone. Beside a picture, they
-    /// can only be for vectors without a model. An image whose picture is put again keeps those that the put leaves out.
+    /// can only be for vectors without a model. An image that gets its first picture, or the same one again, keeps those
+    /// that the put leaves out.
     #[prost(btree_map = "string, message", tag = "8")]
     pub embeddings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

@@ -223,8 +223,8 @@ fn errors_of_unusable_models() {
     }
 }
 
-#[tokio::test]
-async fn an_infinite_output_is_an_error() {
-    let error = start("infinite.onnx").unwrap().embed(small_picture()).await.unwrap_err();
-    assert!(error.message.contains("the model's output"), "{error}");
+#[test]
+fn a_model_with_an_infinite_output_is_refused() {
+    let error = start("infinite.onnx").map(drop).unwrap_err();
+    assert!(error.message.contains("infinite or not a number"), "{error}");
 }

@@ -133,7 +133,7 @@ impl Loader {
 
     /// Copies `file` from a peer. If that one fails, the next one goes on where it has ended.
     async fn fetch(&self, file: &ModelFile) -> Result<(), ApiError> {
-        let mut why = "no node that answers has it".to_owned();
+        let mut why = "no node that answers has it; `omma model add` hands it over again".to_owned();
         let mut asked = HashSet::new();
         // Asks anew each time: the other answers would have timed out during a long copy.
         while let Some((address, peer)) =

@@ -60,7 +60,17 @@ impl Models {
         if fits(default) {
             return Some(default.clone());
         }
-        self.entries.read().iter().filter_map(|entry| entry.outcome()?.ok()).find(fits)
+        self.loaded().into_iter().find(fits)
+    }
+
+    /// The default model, the listed ones, and then those that are only prepared: a refused copy of a model has its vector
+    /// space, but may have another calibration or text tower.
+    fn loaded(&self) -> Vec<LoadedModel> {
+        let (entries, metadata) = (self.entries.read(), self.loader.metadata.current());
+        let (listed, prepared): (Vec<_>, Vec<_>) =
+            entries.iter().partition(|entry| metadata.models.iter().any(|model| entry.is(model)));
+        let added = listed.into_iter().chain(prepared).filter_map(|entry| entry.outcome()?.ok());
+        [self.loader.encoder.default_model().clone()].into_iter().chain(added).collect()
     }
 
     /// The traits of the loaded models, by the ids of their vector spaces.
@@ -73,8 +83,7 @@ impl Models {
                 Some(internal::Calibration { pictures: pictures.map(message), texts: texts.map(message) });
             (info.space_id.clone(), ModelTraits { calibration, takes_words: info.takes_words })
         };
-        let default = self.loader.encoder.default_model().clone();
-        self.entries.read().iter().filter_map(|entry| entry.outcome()?.ok()).chain([default]).map(of).collect()
+        self.loaded().into_iter().rev().map(of).collect()
     }
 
     /// The state of each model of the cluster.

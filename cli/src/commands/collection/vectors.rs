@@ -21,10 +21,12 @@ pub(crate) struct AddModelArgs {
     collection: String,
     #[arg(help = MODEL_HELP)]
     model: String,
-    /// Name by which searches choose it; the model's own if left out.
+    /// Name by which searches choose it; the model's own if left out. If the cluster has another model of that name,
+    /// this also becomes the new one's name there.
     #[arg(long = "as", value_name = "NAME", value_parser = name)]
     name: Option<String>,
     /// Writes do not wait for this model. A job follows them, and searches say how many images it has not seen yet.
+    /// To undo that, drop the model and add it again.
     #[arg(long)]
     background: bool,
     /// Return as soon as the job has started; `omma jobs` shows how far it is.

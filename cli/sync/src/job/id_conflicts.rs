@@ -5,7 +5,7 @@
 
 use omma_client::{ClientError, Omma, ReadOptions};
 
-use crate::lookup::{LOOKUP_IMAGES, by_id};
+use crate::lookup::{LOOKUP_IMAGES, by_id, waits_for_first_picture};
 use crate::sources::origin::Origin;
 use crate::sources::picture::Limits;
 use crate::sources::picture_file::PictureFile;
@@ -27,6 +27,7 @@ pub(crate) async fn find_conflict(
     for some in sample.chunks(LOOKUP_IMAGES) {
         let ids = some.iter().map(|file| file.id.clone()).collect();
         let mut stored = by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
+        stored.retain(|_, image| !waits_for_first_picture(image));
         taken.extend(some.iter().filter_map(|file| Some((*file, stored.remove(&file.id)?.content_digest))));
     }
     for (file, digest) in spread(&taken, READ) {

@@ -229,6 +229,7 @@ impl<'a> Job<'a> {
         let former = FormerIds::of(&self.record, &folder_content, &[listing.all(), listing.unopened].concat());
         let settings = Settings {
             given: &given,
+            vectors: &self.collection.vectors,
             replace_attributes: self.args.replace_attributes,
             reencode: self.args.reencode,
             replace: self.may_replace,

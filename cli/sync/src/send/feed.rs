@@ -15,10 +15,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::plan::decide;
-use super::{RecordTrust, Settings};
+use super::{RecordTrust, Settings, supplied};
 use crate::attributes::Attributes;
 use crate::ids::file_of;
-use crate::lookup::{LOOKUP_IMAGES, LOOKUPS, by_id};
+use crate::lookup::{LOOKUP_IMAGES, LOOKUPS, by_id, waits_for_first_picture};
 use crate::record::indexed_file::IndexedFile;
 use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::LeftOutReason;
@@ -139,11 +139,20 @@ impl Feed<'_> {
         let find = |new: &HashedFile| self.settings.former.find(self.settings.record, &new.digest, &new.file);
         let former: Vec<_> = batch.iter().map(find).collect();
         let old_ids: Vec<String> = former.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
+        let digests: HashMap<_, _> = batch.iter().map(|hashed| (hashed.file.id.clone(), hashed.digest)).collect();
+        let vectors = self.settings.vectors.to_vec();
         let asking = async move {
             let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
             for ids in old_ids.chunks(LOOKUP_IMAGES) {
                 stored.extend(omma.batch_get_images(&collection, ids.to_vec(), &ReadOptions::default()).await?);
             }
+            // Only an image whose file has gone or changed can pass something on.
+            let stays = |image: &Image| {
+                digests.get(&image.id).is_some_and(|digest| image.content_digest == digest.as_bytes())
+                    && !old_ids.contains(&image.id)
+            };
+            let passing = stored.iter_mut().filter(|image| !stays(image)).collect();
+            supplied::fetch(&omma, &collection, &vectors, passing).await?;
             Ok(stored)
         };
         PendingLookup { batch, former, stored: tokio::spawn(asking) }
@@ -192,7 +201,7 @@ impl Feed<'_> {
             return Ok(None);
         }
         let other = image.filter(|image| image.content_digest != hashed.digest.as_bytes());
-        if let Some(other) = other
+        if let Some(other) = other.filter(|other| !waits_for_first_picture(other))
             && !self.may_replace(id, &other.content_digest).await
         {
             self.tally.lock().conflicts.push(id.clone());
@@ -238,7 +247,9 @@ impl Feed<'_> {
             // Another client may write to the image before the picture is stored.
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
             let (if_absent, reencode) = (!stored.contains_key(id), self.settings.reencode);
-            wanted.push((hashed, NewImage { attributes, if_match, if_absent, reencode, ..NewImage::default() }));
+            let embeddings = self.inherited_embeddings(&hashed, &former, &stored);
+            let image = NewImage { attributes, embeddings, if_match, if_absent, reencode, ..NewImage::default() };
+            wanted.push((hashed, image));
         }
         if !wanted.is_empty() {
             record.journal.note(&noted, replaced).await;

@@ -1,12 +1,13 @@
-//! Attributes follow a picture that is renamed, and do not stay with its old name.
+//! Attributes and supplied embeddings follow a picture that is renamed, and do not stay with its old name.
 
 use std::collections::{BTreeMap, HashMap};
 
 use omma_client::ClientError;
-use omma_client::proto::Image;
+use omma_client::proto::{Embedding, Image};
 
 use super::feed::{Feed, HashedFile};
 use super::near_duplicate::is_near_duplicate;
+use super::supplied;
 use crate::attributes::Attributes;
 use crate::changes::former_ids::most_alike;
 use crate::sources::picture_file::PictureFile;
@@ -40,6 +41,22 @@ impl Feed<'_> {
             Ok(None) => Ok(self.has_moved(hashed, stored).await?.then(Attributes::new)),
             found => found,
         })
+    }
+
+    /// The supplied embeddings that a file's picture had under other ids. All copies of a picture are equally good for that.
+    pub(super) fn inherited_embeddings(
+        &self,
+        hashed: &HashedFile,
+        former: &[String],
+        stored: &HashMap<String, Image>,
+    ) -> BTreeMap<String, Embedding> {
+        let has_picture = |image: &&Image| image.content_digest == hashed.digest.as_bytes();
+        if stored.get(&hashed.file.id).as_ref().is_some_and(has_picture) {
+            return BTreeMap::new();
+        }
+        let replaced = self.settings.record.journal.replaced(&hashed.digest);
+        let copies = replaced.iter().map(|(_, image)| image).chain(former.iter().filter_map(|id| stored.get(id)));
+        copies.filter(has_picture).flat_map(|image| supplied::embeddings(self.settings.vectors, image)).collect()
     }
 
     /// The attributes that a picture had under another id, if it had one.

@@ -6,12 +6,14 @@ mod feed_films;
 mod feed_renamed;
 mod near_duplicate;
 mod plan;
+mod supplied;
 
 use std::collections::HashSet;
 use std::time::Duration;
 
 use futures::StreamExt;
 use indicatif::ProgressBar;
+use omma_client::proto::NamedVector;
 use omma_client::{ClientError, IngestOptions, Ingested, Omma};
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
@@ -43,6 +45,8 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings<'a> {
     pub(crate) given: &'a AttributesById,
+    /// The collection's vectors.
+    pub(crate) vectors: &'a [NamedVector],
     /// Replace the attributes that images have, instead of adding to them.
     pub(crate) replace_attributes: bool,
     /// Have pictures encoded again that are stored already.
@@ -139,6 +143,7 @@ pub async fn store_pictures(
     let record = IndexRecord::default();
     let settings = Settings {
         given,
+        vectors: &[],
         replace_attributes: false,
         record: &record,
         reencode: false,

@@ -12,6 +12,9 @@ from omma.aio._connection import Connection
 from omma.errors import DeadlineError, invalid_argument
 from omma.results import Job
 
+# Most seconds that a waiting job gets to notice new pictures.
+_WAKE_TIME = 10
+
 
 class Jobs:
     """The jobs of a cluster: `Client.jobs`. `add_model` and `delete(where=…)` start them. A job runs at a lower priority
@@ -44,7 +47,12 @@ class Jobs:
         """
         line, backoff, started = ProgressLine(progress), Backoff(0.05, 1), time.monotonic()
         try:
-            while (now := await self.get(job)).state in ("running", "paused"):
+            waits_since = None
+            while (now := await self.get(job)).state in ("running", "paused", "waiting"):
+                if now.state == "waiting":
+                    waits_since = waits_since or time.monotonic()
+                    if time.monotonic() - waits_since >= _WAKE_TIME or await self._is_up_to_date(now):
+                        break
                 if timeout is not None and time.monotonic() - started >= timeout:
                     advice = f"it goes on; wait again with db.jobs.wait({now.id})"
                     raise DeadlineError(f"after {timeout:g} s, {now}", code="DEADLINE_EXCEEDED", advice=advice)
@@ -53,6 +61,17 @@ class Jobs:
             return now
         finally:
             line.clear()
+
+    async def _is_up_to_date(self, job: Job) -> bool:
+        """Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its vector."""
+        request = pb.GetCollectionRequest(name=job.collection)
+        response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
+        collection = response.collection
+        for vector in collection.vectors:
+            if vector.name == job.model:
+                lacking = max(collection.image_count - vector.image_count, 0)
+                return lacking == job.skipped and (lacking > 0 or vector.state == pb.VECTOR_STATE_READY)
+        return True
 
     async def pause(self, job: Job | int) -> Job:
         """Pauses a job, within about two seconds. Raises PreconditionError if it has ended."""

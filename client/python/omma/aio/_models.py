@@ -7,6 +7,7 @@ import time
 import warnings
 from asyncio import to_thread
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -20,7 +21,7 @@ from omma._values import MAX_DIMENSION, check_number, check_text
 from omma.aio._calls import CollectionCalls
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
-from omma.errors import AlreadyExistsError, DeadlineError, UnavailableError, invalid_argument
+from omma.errors import AccessError, AlreadyExistsError, DeadlineError, UnavailableError, invalid_argument
 from omma.results import CollectionInfo, Job
 
 # Seconds that the nodes may take to get and load a model.
@@ -112,6 +113,10 @@ async def provide(connection: Connection, model: str | os.PathLike[str], progres
     files = await to_thread(_model_files.describe, folder) if folder else []
     for one in listed.models:
         if files and [*one.files] == files:
+            # The nodes may have lost files. Using a model needs no right to send them.
+            with suppress(AccessError):
+                for file in files:
+                    await _upload(connection, Path(folder or "", file.path), file, ProgressLine(False))
             return one.name
     # The files of the model that the nodes were started with are not known, so the cluster decides about that one.
     if known and known.files:

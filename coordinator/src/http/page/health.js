@@ -53,6 +53,8 @@ export function health({ nodes = [], groups = [], moves_paused: paused }, names)
   }
   if (away.length) return trouble(awayText, `Nothing is lost. ${leaderless.length ? 'Changes wait until a new leader is chosen.' : 'Searches and changes go on with the other copies.'}`);
   if (leaderless.length) return trouble(`${inWords(leaderless.map(groupName))} ${leaderless.length === 1 ? 'is' : 'are'} choosing a leader`, 'Nothing is lost. Changes wait for a moment.');
+  const lost = nodes[0]?.models?.find(({ name }) => !nodes.some(({ models }) => models?.some((one) => one.name === name && one.loaded)));
+  if (lost) return trouble(`No node runs ${lost.name}`, 'Searches and changes that need it fail. The nodes below say why.');
   if (!nodes.length) return trouble('There are no nodes yet', 'The cluster is still forming.');
   const stored = !Number.isFinite(copies) ? '' : copies === 1 ? ' Every picture is stored once, so a lost disk loses pictures.' : ` Every picture is stored ${copies} times.`;
   const busy = emptied.length ? ` ${emptied.length === 1 ? `Node ${name(emptied[0])} is` : `Nodes ${inWords(emptied.map(name))} are`} being emptied.` : filling ? ' A copy is being rebuilt.' : '';

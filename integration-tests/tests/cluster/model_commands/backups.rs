@@ -60,7 +60,7 @@ async fn a_restore_goes_on_with_a_model_that_had_not_seen_all_images() -> Result
     home.says("jobs wait 2", "6 images have no thumbnail")?;
     home.says("index pictures -c again", "6 with new embeddings")?;
     let done = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
-    ensure!(done.contains("The default is efficientnet-lite0"), "{done}");
+    ensure!(done.contains("It is the default now"), "{done}");
     Ok(())
 }
 

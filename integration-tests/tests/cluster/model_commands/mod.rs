@@ -2,6 +2,7 @@
 
 mod adding;
 mod backups;
+mod nothing_lost;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -26,7 +27,7 @@ const PICTURES: u64 = 6;
 struct Home {
     folder: PathBuf,
     endpoint: String,
-    _server: Process,
+    server: Process,
     _watchdog: Watchdog,
 }
 
@@ -50,7 +51,7 @@ impl Home {
         let server = Process::new("serve".to_owned(), binary("omma")?, arguments, folder.join("serve.log"), &folder);
         server.start()?;
         said(&server, "Omma answers at").await?;
-        let home = Self { folder, endpoint: format!("http://{address}"), _server: server, _watchdog: watchdog };
+        let home = Self { folder, endpoint: format!("http://{address}"), server, _watchdog: watchdog };
         (0..PICTURES).try_for_each(|n| home.draw(n))?;
         Ok(home)
     }

@@ -69,7 +69,11 @@ impl PictureSession {
     /// Tests the model with one black picture. Returns the dimension of its embeddings.
     pub(crate) fn probe(&mut self) -> Result<u32, Problem> {
         let picture = vec![0.0; self.shape.iter().product()];
-        let dimension = self.run(&picture, 1)?.first().map_or(0, Vec::len);
+        let embedding = self.run(&picture, 1)?.pop().unwrap_or_default();
+        if !embedding.iter().all(|number| number.is_finite()) {
+            return Err("its output for a plain picture is infinite or not a number".into());
+        }
+        let dimension = embedding.len();
         match u32::try_from(dimension) {
             Ok(d) if (1..=MAX_DIMENSION).contains(&d) => Ok(d),
             _ => Err(format!("its dimension is {dimension}; 1 to {MAX_DIMENSION} are accepted").into()),

@@ -189,6 +189,11 @@ fn a_picture_keeps_its_embeddings_until_it_is_replaced() {
     assert_eq!(names(), ["3"]);
     effect(picture("a", 2, &[1]));
     assert_eq!(names(), [""; 0]);
+
+    // An image's first picture replaces the embeddings of models, and keeps those that were supplied.
+    effect(PutRecord { content_digest: Bytes::new(), thumbnail: Bytes::new(), ..picture("a", 3, &[2, 3]) });
+    effect(picture("a", 4, &[1]));
+    assert_eq!((names(), &image(&state, "a").embeddings["3"].values), (vec!["3".to_owned()], &embed(3, 3)));
 }
 
 #[test]

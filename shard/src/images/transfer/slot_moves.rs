@@ -68,6 +68,8 @@ impl PendingChanges<'_> {
         if !records.is_empty() && self.set_vectors(uid, &vectors, quantization).is_ok() {
             let ours = |id: &str| arriving.contains(slot_of(id));
             for (position, record) in records.into_iter().enumerate().filter(|(_, record)| ours(&record.id)) {
+                // A copy keeps nothing of an earlier one, which may have been deleted meanwhile.
+                self.delete_id(uid, record.id.clone())?;
                 self.put_record(uid, keys::record_key(index, position), record, 0)?;
             }
         }

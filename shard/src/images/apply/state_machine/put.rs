@@ -76,10 +76,15 @@ impl PendingChanges<'_> {
         };
         let vectors = self.collection_mut(uid).vectors.clone();
         let is_sent = |id: &VectorId| is_sent(&old.stored.content_digest, &vectors, id);
-        if !record.content_digest.is_empty() && record.content_digest == old.stored.content_digest {
-            for (id, kept) in old.embeddings.iter().filter(|(id, _)| !record.reencoded || is_sent(id)) {
-                record.embeddings.entry(*id).or_insert_with(|| kept.values.clone());
-            }
+        let (has_picture, had_none) = (!record.content_digest.is_empty(), old.stored.content_digest.is_empty());
+        let is_same_picture = record.content_digest == old.stored.content_digest;
+        // Nothing says that an image's first picture is another one, and no model could bring supplied embeddings back.
+        let is_kept = |id: &VectorId| match vectors.get(id).is_some_and(|vector| vector.is_supplied) {
+            true => has_picture && (is_same_picture || had_none),
+            false => has_picture && is_same_picture && !record.reencoded,
+        };
+        for (id, kept) in old.embeddings.iter().filter(|(id, _)| is_kept(id)) {
+            record.embeddings.entry(*id).or_insert_with(|| kept.values.clone());
         }
         if self.changes_nothing_stored(&old, &record, is_sent)? {
             record.embeddings.retain(|id, _| !old.embeddings.contains_key(id));

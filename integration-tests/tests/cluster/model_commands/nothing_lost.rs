@@ -1,0 +1,59 @@
+//! What no model can compute again outlasts the commands, and a lost model can be handed over again.
+
+use anyhow::{Context, Result, ensure};
+use omma_client::proto::NewImage;
+use omma_client::{ReadOptions, amendment};
+
+use super::{Home, said};
+
+/// The embedding of the supplied vector `own` that an image has.
+async fn own(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
+    let options = ReadOptions { include_embedding: true, ..ReadOptions::default() };
+    let mut images = home.client().await?.batch_get_images("photos", vec![id.to_owned()], &options).await?;
+    Ok(images.pop().context("no such image")?.embeddings.remove("own").map(|embedding| embedding.values))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
+    let home = Home::start("supplied").await?;
+    home.says("collection create photos", "photos")?;
+    home.says("collection add-vector photos own --dimension 2", "(supplied)")?;
+    let supplied = [("0.jpg", [1.0, 0.0]), ("1.jpg", [0.0, 1.0]), ("2.jpg", [-1.0, 0.0]), ("3.jpg", [0.0, -1.0])];
+    let images = supplied.map(|(id, values)| NewImage { amend: false, ..amendment(id, "own", values.into()) });
+    home.client().await?.put_images("photos", images.into()).await?;
+    home.says("index pictures", "2 new")?;
+
+    // One file is renamed, two change places, and one gets another picture.
+    let rename =
+        |from, to| std::fs::rename(home.folder.join("pictures").join(from), home.folder.join("pictures").join(to));
+    home.draw(9)?;
+    for (from, to) in [("0.jpg", "new.jpg"), ("1.jpg", "x"), ("2.jpg", "1.jpg"), ("x", "2.jpg"), ("9.jpg", "3.jpg")] {
+        rename(from, to)?;
+    }
+    home.says("index pictures --prune", "1 new")?;
+    for (id, before) in [("new.jpg", Some(0)), ("2.jpg", Some(1)), ("1.jpg", Some(2)), ("3.jpg", None)] {
+        let found = own(&home, id).await?;
+        ensure!(found == before.map(|n: usize| supplied[n].1.into()), "{id} has {found:?}");
+    }
+    // Some images lack it, so it cannot be compared.
+    std::fs::write(home.folder.join("labels.csv"), "file,label\n1.jpg,a\n2.jpg,a\n4.jpg,b\n5.jpg,b\n")?;
+    home.says("eval labels.csv --worst 0", "own has only 3 of 6 images, so it is left out").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_model_that_all_nodes_have_lost_is_handed_over_again() -> Result<()> {
+    let home = Home::start("lost").await?;
+    home.says("index pictures", "6 new")?;
+    home.says("collection add-model photos tiny/dinov2", "default now")?;
+    home.server.kill();
+    std::fs::remove_dir_all(home.folder.join("data/models"))?;
+    home.server.start()?;
+    said(&home.server, "a model is not loaded").await?;
+    home.says("status", "`omma model add` hands it over again")?;
+    home.says("model add tiny/dinov2", "dinov2")?;
+    let begun = tokio::time::Instant::now();
+    while !home.run("search pictures/1.jpg")?.0 {
+        ensure!(begun.elapsed() < super::PATIENCE, "the model stays lost");
+    }
+    Ok(())
+}
