@@ -84,8 +84,17 @@ ENV OMMA_LISTEN=0.0.0.0:7700 OMMA_ADMIN_LISTEN=0.0.0.0:7710
 EXPOSE 7700 7710
 ENTRYPOINT ["tini", "--", "omma-coordinator"]
 
+FROM base AS with-libheif
+USER 0:0
+# For HEIC and AVIF: see docs/formats.md about patents and licences.
+# hadolint ignore=DL3008
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends libheif1 \
+    && rm -rf /var/lib/apt/lists/*
+USER 10001:10001
+
 # Common base of both images for shard nodes. The model is part of the program.
-FROM base AS node
+FROM with-libheif AS node
 COPY --from=builder /out/omma-shard /usr/local/bin/
 COPY shard/encoder/models/efficientnet-lite0/LICENSE.weights shard/encoder/models/efficientnet-lite0/LICENSE.wordnet \
     shard/encoder/models/efficientnet-lite0/NOTICE /usr/share/doc/omma/model/
@@ -103,7 +112,7 @@ LABEL org.opencontainers.image.title="Omma shard node, CUDA"
 COPY --from=cuda /opt/onnxruntime/lib /opt/onnxruntime/lib
 ENV LD_LIBRARY_PATH=/opt/onnxruntime/lib NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
 
-FROM base AS cli
+FROM with-libheif AS cli
 LABEL org.opencontainers.image.title="Omma command line"
 # Programs for the chart's hooks. A volume takes over the rights of the cache folder: `docker run --user` may name anybody.
 USER 0:0

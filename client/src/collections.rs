@@ -23,6 +23,8 @@ pub struct CollectionOptions {
     pub quantization: Quantization,
     /// Store no thumbnails of pictures.
     pub without_thumbnails: bool,
+    /// Keep where pictures were taken.
+    pub keep_places: bool,
     /// URL of the original pictures, with `{id}` for an image's id; may be empty.
     pub picture_url: String,
     /// Attribute with the time at which an image expires; may be empty. See `Collection.expiry_attribute`.
@@ -36,6 +38,8 @@ pub struct CollectionChanges {
     pub expiry_attribute: Option<String>,
     /// See [`CollectionOptions::picture_url`].
     pub picture_url: Option<String>,
+    /// Turns [`CollectionOptions::keep_places`] on, for good.
+    pub keep_places: bool,
     /// Name of the vector that searches use unless they name others.
     pub default_vector: Option<String>,
 }
@@ -63,6 +67,7 @@ impl Omma {
             request_id: new_request_id(),
             quantization: options.quantization.into(),
             without_thumbnails: options.without_thumbnails,
+            keep_places: options.keep_places,
             picture_url: options.picture_url,
             expiry_attribute: options.expiry_attribute,
         };
@@ -96,11 +101,12 @@ impl Omma {
 
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
-        let CollectionChanges { expiry_attribute, picture_url, default_vector } = changes;
+        let CollectionChanges { expiry_attribute, picture_url, keep_places, default_vector } = changes;
         let request = UpdateCollectionRequest {
             name: name.to_owned(),
             expiry_attribute,
             picture_url,
+            keep_places,
             default_vector,
             request_id: new_request_id(),
         };

@@ -15,6 +15,7 @@ pub mod error;
 pub mod fair;
 #[cfg(feature = "fetch")]
 pub mod fetch;
+pub mod file_attributes;
 pub mod filter;
 pub mod ids;
 pub mod limits;

@@ -21,6 +21,8 @@ pub(crate) struct Settings {
     #[serde(default)]
     without_thumbnails: bool,
     #[serde(default)]
+    keep_places: bool,
+    #[serde(default)]
     picture_url: String,
     #[serde(default)]
     expiry_attribute: String,
@@ -65,6 +67,7 @@ impl Settings {
             default_vector,
             quantization,
             without_thumbnails,
+            keep_places,
             picture_url,
             expiry_attribute,
             name: _,
@@ -84,6 +87,7 @@ impl Settings {
             default_vector,
             quantization,
             without_thumbnails,
+            keep_places,
             picture_url,
             expiry_attribute,
         }
@@ -103,9 +107,17 @@ impl Settings {
 
     /// The options that create such a collection, except for its vectors.
     pub(super) fn options(&self) -> CollectionOptions {
-        let Self { without_thumbnails, picture_url, expiry_attribute, .. } = self.clone();
+        let Self { without_thumbnails, keep_places, picture_url, expiry_attribute, .. } = self.clone();
         let (vector_space, vectors, quantization) = (None, Vec::new(), self.quantization());
-        CollectionOptions { vector_space, vectors, quantization, without_thumbnails, picture_url, expiry_attribute }
+        CollectionOptions {
+            vector_space,
+            vectors,
+            quantization,
+            without_thumbnails,
+            keep_places,
+            picture_url,
+            expiry_attribute,
+        }
     }
 
     fn quantization(&self) -> Quantization {

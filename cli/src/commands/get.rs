@@ -50,7 +50,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     let missing: Vec<&String> = args.ids.iter().filter(|id| !images.iter().any(|i| i.id == **id)).collect();
     context.output.result(
         || json!({ "images": images, "missing": missing }),
-        || if images.is_empty() { String::new() } else { table(&images) },
+        || if images.is_empty() { String::new() } else { table(&images) + &of_files(&images) },
     )?;
     for Image { id, .. } in images.iter().filter(|image| image.needs_picture) {
         note(format!("omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"));
@@ -59,6 +59,12 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         note(format!("omma: there is no image {id:?} in {}", args.within.collection));
     }
     if missing.is_empty() { Ok(()) } else { Err(CliError::Some(missing.len())) }
+}
+
+/// A line for each image whose file knows something.
+fn of_files(images: &[Image]) -> String {
+    let known = images.iter().filter(|image| !image.file_attributes.is_empty());
+    known.map(|image| format!("\nThe file of {} says: {}", image.id, json!(image.file_attributes))).collect()
 }
 
 pub(super) fn table(images: &[Image]) -> String {

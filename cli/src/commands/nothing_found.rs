@@ -77,6 +77,9 @@ async fn wrong_name(
     Ok(None)
 }
 
+/// The attribute that each image with a place has.
+const PLACE: &str = "place.latitude";
+
 /// Attributes that an image needs to satisfy the filter, each with a value that it is compared with.
 pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> {
     match &filter.condition {
@@ -89,12 +92,18 @@ pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> 
         },
         Some(Condition::Exists(c)) => vec![(&c.attribute, None)],
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(compared).collect(),
-        Some(Condition::Negation(_) | Condition::Text(_)) | None => vec![],
+        // A place that is not kept has an explanation of its own.
+        Some(Condition::Within(c)) if c.attribute == "place" => vec![(PLACE, None)],
+        Some(Condition::Negation(_) | Condition::Text(_) | Condition::Within(_)) | None => vec![],
     }
 }
 
 fn no_such_attribute(attribute: &str, others: &[Image]) -> String {
-    let mut names: Vec<&str> = others.iter().flat_map(|image| image.attributes.keys()).map(String::as_str).collect();
+    if attribute == PLACE {
+        return "No image has a place. Places are only kept after `omma collection update --keep-places`.".to_owned();
+    }
+    let all = others.iter().flat_map(|image| image.attributes.keys().chain(image.file_attributes.keys()));
+    let mut names: Vec<&str> = all.map(String::as_str).collect();
     names.sort_unstable();
     names.dedup();
     match names.as_slice() {
@@ -106,7 +115,8 @@ fn no_such_attribute(attribute: &str, others: &[Image]) -> String {
 /// Explains a comparison that never holds, because the attribute has another type in all images of `having`.
 fn other_type(attribute: &str, value: &AttributeValue, having: &[Image]) -> Option<String> {
     let wanted = class(value)?;
-    let mut stored = having.iter().filter_map(|image| image.attributes.get(attribute));
+    let mut stored =
+        having.iter().filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
     let example = stored.clone().next()?;
     let other = stored.all(|stored| class(stored) != Some(wanted));
     let (is, example) = (class(example)?, serde_json::json!(example));

@@ -151,7 +151,10 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         return context.output.result(for_programs, || human(collection, &answer, format!("{why}\n")));
     }
     if let Some(GroupBy { attribute, .. }) = &query.group_by
-        && !answer.hits.iter().any(|hit| hit.attributes.contains_key(attribute))
+        && !answer
+            .hits
+            .iter()
+            .any(|hit| hit.attributes.contains_key(attribute) || hit.file_attributes.contains_key(attribute))
     {
         nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }

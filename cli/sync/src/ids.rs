@@ -5,6 +5,8 @@ use std::path::Path;
 use omma_common::ids::check_image_id;
 use omma_common::limits::MAX_ID_BYTES;
 
+use crate::kind::is_archive;
+
 /// Longest prefix of ids. It leaves enough bytes for a readable part of the path.
 const MAX_PREFIX_BYTES: usize = 128;
 
@@ -12,6 +14,10 @@ const MAX_PREFIX_BYTES: usize = 128;
 const TIME: &str = "#t=";
 /// Bytes that the id of a film leaves for the time of a frame.
 const TIME_BYTES: usize = 16;
+/// Stands between the id of a file and the number of a further page, as in URLs of PDFs.
+const PAGE: &str = "#page=";
+/// Bytes that the id of an archive leaves for the path of a member.
+const MEMBER_BYTES: usize = 64;
 
 /// The id of a file: `prefix` and the path, with '/' between its parts. If the path is too long or has characters that
 /// an id may not have, a digest and the end of the path replace it: `~0123456789abcdef/…/the end.jpg`.
@@ -19,15 +25,31 @@ pub(crate) fn id_of(prefix: &str, relative: &Path) -> String {
     id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES)
 }
 
-/// The id of a picture. One that is named like a frame gets a digest, so that it never takes the place of a frame.
+/// The id of a picture. One that is named like a part of another file gets a digest, so that it never takes its place.
 pub(crate) fn id_of_picture(prefix: &str, relative: &Path) -> String {
     let id = id_of(prefix, relative);
-    if frame_of(&id).is_none() { id } else { id_with_digest(prefix, &with_slashes(relative), relative, MAX_ID_BYTES) }
+    let unlike = || id_with_digest(prefix, &with_slashes(relative).replace('#', "_"), relative, MAX_ID_BYTES);
+    if container_of(&id).is_none() { id } else { unlike() }
 }
 
 /// The id of a film. Those of its frames have the time in addition.
 pub(crate) fn id_of_film(prefix: &str, relative: &Path) -> String {
     id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES - TIME_BYTES)
+}
+
+/// The id of an archive. Those of its members have their paths in addition.
+pub(crate) fn id_of_archive(prefix: &str, relative: &Path) -> String {
+    id_of_text(prefix, &with_slashes(relative), relative, MAX_ID_BYTES - MEMBER_BYTES)
+}
+
+/// The id of a member of an archive: `photos.zip#2024/cat.jpg`.
+pub(crate) fn id_of_member(archive: &str, member: &str) -> String {
+    id_of_text(&format!("{archive}#"), member, Path::new(member), MAX_ID_BYTES)
+}
+
+/// The id of a page from the second on: `scan.tif#page=2`. The first one has the id of the file.
+pub(crate) fn id_of_page(file: &str, page: u32) -> String {
+    format!("{file}{PAGE}{page}")
 }
 
 /// The id of a picture with a URL: `prefix` and the URL.
@@ -61,11 +83,6 @@ pub(crate) fn id_of_frame(film: &str, second: f64) -> String {
     format!("{film}{TIME}{second:.1}")
 }
 
-/// The beginning of the ids of a film's frames.
-pub(crate) fn frames_of(film: &str) -> String {
-    format!("{film}{TIME}")
-}
-
 /// The film and the second of a frame's id; `None` for other images.
 pub(crate) fn frame_of(id: &str) -> Option<(&str, f64)> {
     let (film, second) = id.rsplit_once(TIME)?;
@@ -75,9 +92,17 @@ pub(crate) fn frame_of(id: &str) -> Option<(&str, f64)> {
     Some((film, second.parse().ok().filter(|_| is_time)?))
 }
 
-/// The id of an image's file: a film has many frames.
+/// The id of the file of which an image is a part: a member, a frame or a further page. `None` for other images.
+pub(crate) fn container_of(id: &str) -> Option<&str> {
+    let archive = id.match_indices('#').map(|(at, _)| &id[..at]).find(|start| is_archive(Path::new(start)));
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let paged = || id.rsplit_once(PAGE).filter(|(_, page)| is_number(page)).map(|(file, _)| file);
+    archive.or_else(|| frame_of(id).map(|(film, _)| film)).or_else(paged)
+}
+
+/// The id of an image's file.
 pub(crate) fn file_of(id: &str) -> &str {
-    frame_of(id).map_or(id, |(film, _)| film)
+    container_of(id).unwrap_or(id)
 }
 
 pub(crate) fn digest_prefix(prefix: &str) -> String {
@@ -143,6 +168,17 @@ mod tests {
         let long = id_of_film("", Path::new(&"x".repeat(250)));
         assert!(long.starts_with('~') && check_image_id(&id_of_frame(&long, 1_000_000.5)).is_ok());
         assert_eq!(id_of_url("", "https://a.b/c//d.jpg"), "https://a.b/c//d.jpg");
+    }
+
+    #[test]
+    fn members_and_pages_belong_to_their_files() {
+        let archive = id_of_archive("p/", Path::new(&format!("{}.tar.GZ", "x".repeat(300))));
+        for member in ["a/b.jpg", "b.zip#c.jpg", "a#page=2", &"y".repeat(300)] {
+            let id = id_of_member(&archive, member);
+            assert!(file_of(&id) == archive && check_image_id(&id).is_ok(), "{id}");
+        }
+        assert_eq!([file_of(&id_of_page("a.tif", 2)), file_of("a#page=x.tif")], ["a.tif", "a#page=x.tif"]);
+        assert_eq!(container_of(&id_of_picture("", Path::new("a.zip#b.jpg"))), None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::Path;
 
-use omma_decode::{Sniffed, sniff};
+use omma_decode::{SNIFFED_BYTES, Sniffed, sniff};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -13,6 +13,8 @@ pub(crate) enum Kind {
     Unreadable(&'static str),
     /// A film; ffmpeg may decode it.
     Film,
+    /// ZIP or tar.
+    Archive,
     Other,
 }
 
@@ -20,6 +22,8 @@ pub(crate) enum Kind {
 /// opening files is slow on a NAS.
 const EXTENSIONS: &[(Kind, &[&str])] = &[
     (Kind::Picture, &["jpg", "jpeg", "jpe", "jfif", "png", "gif", "webp", "bmp", "tif", "tiff", "heic", "heif", "hif"]),
+    (Kind::Picture, &["avif", "avifs", "jxl", "dcm", "dicom"]),
+    (Kind::Archive, &["zip", "cbz", "tar", "tgz", "tar.gz"]),
     // Raw formats of cameras. Each such file also contains the photo as a JPEG.
     (
         Kind::Picture,
@@ -41,15 +45,12 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
         Kind::Other,
         &[
             "json", "jsonl", "xmp", "aae", "txt", "md", "csv", "tsv", "xml", "html", "htm", "css", "js", "ini", "db",
-            "log", "pdf", "doc", "docx", "xls", "xlsx", "ods", "odt", "ppt", "pptx", "zip", "gz", "tar", "rar", "7z",
-            "mp3", "m4a", "wav", "flac", "ogg", "aac", "srt", "gpx", "pp3", "dop", "cos", "lrcat", "exe", "dll", "py",
-            "rs",
+            "log", "pdf", "doc", "docx", "xls", "xlsx", "ods", "odt", "ppt", "pptx", "gz", "rar", "7z", "mp3", "m4a",
+            "wav", "flac", "ogg", "aac", "srt", "gpx", "pp3", "dop", "cos", "lrcat", "exe", "dll", "py", "rs",
         ],
     ),
     // Downloads that are not complete.
     (Kind::Other, &["part", "partial", "filepart", "crdownload", "download", "tmp"]),
-    (Kind::Unreadable("AVIF"), &["avif", "avifs"]),
-    (Kind::Unreadable("JPEG XL"), &["jxl"]),
     (Kind::Unreadable("JPEG 2000"), &["jp2", "j2k", "jpf", "jpx"]),
     (Kind::Unreadable("Photoshop"), &["psd", "psb"]),
     (Kind::Unreadable("GIMP"), &["xcf"]),
@@ -59,8 +60,23 @@ const EXTENSIONS: &[(Kind, &[&str])] = &[
     (Kind::Unreadable("icon"), &["ico"]),
 ];
 
-fn extension(name: &Path) -> String {
-    name.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase).unwrap_or_default()
+/// In lower case.
+pub(crate) fn extension(name: &Path) -> String {
+    let last = |name: &Path| name.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase).unwrap_or_default();
+    match last(name) {
+        gz if gz == "gz" && last(&name.with_extension("")) == "tar" => "tar.gz".to_owned(),
+        other => other,
+    }
+}
+
+pub(crate) fn is_archive(name: &Path) -> bool {
+    of_extension(&extension(name)) == Some(Kind::Archive)
+}
+
+/// Whether a picture of this name may be a TIFF or a DICOM file. Most of the latter have no extension.
+pub(crate) fn may_have_pages(name: &Path) -> bool {
+    let extension = extension(name);
+    ["tif", "tiff", "dcm", "dicom"].contains(&extension.as_str()) || of_extension(&extension).is_none()
 }
 
 fn of_extension(extension: &str) -> Option<Kind> {
@@ -75,18 +91,27 @@ pub(super) fn of_name(name: &Path) -> Kind {
 
 /// Classifies a file by its extension if that is a common one, else by its first bytes, too. `path` has links resolved.
 pub(super) fn of_file(name: &Path, path: &Path) -> std::io::Result<Kind> {
+    of_content(name, || std::fs::File::open(path), &mut Vec::new())
+}
+
+/// As [`of_file`]. Leaves what it has read in `start`.
+pub(super) fn of_content<R: Read>(
+    name: &Path,
+    open: impl FnOnce() -> std::io::Result<R>,
+    start: &mut Vec<u8>,
+) -> std::io::Result<Kind> {
     let extension = extension(name);
     match of_extension(&extension) {
-        Some(kind @ (Kind::Picture | Kind::Film | Kind::Other)) => Ok(kind),
+        Some(kind @ (Kind::Picture | Kind::Film | Kind::Archive | Kind::Other)) => Ok(kind),
         _ => {
-            let mut start = [0u8; 32];
-            let read = std::fs::File::open(path)?.read(&mut start)?;
-            Ok(of(&extension, &start[..read]))
+            open()?.take(SNIFFED_BYTES as u64).read_to_end(start)?;
+            // The index of a medical disc is a DICOM file without a picture.
+            Ok(if name.ends_with("DICOMDIR") { Kind::Other } else { of(&extension, start) })
         }
     }
 }
 
-/// `start`: the first 32 bytes, or fewer if the file is shorter. `extension` is in lower case.
+/// `start`: the first [`SNIFFED_BYTES`], or fewer if the file is shorter. `extension` is in lower case.
 fn of(extension: &str, start: &[u8]) -> Kind {
     if extension == "ts" && start.first() == Some(&0x47) && start.get(2).is_some_and(|byte| *byte < 0x20) {
         return Kind::Film;
@@ -116,9 +141,9 @@ mod tests {
         for (extension, start, kind) in [
             ("", jpeg.as_slice(), Kind::Picture),
             ("heic", jpeg, Kind::Picture),
-            ("avif", b"", Kind::Unreadable("AVIF")),
+            ("psd", b"", Kind::Unreadable("Photoshop")),
             ("", b"\0\0\0\x18ftypheic\0\0\0\0", Kind::Picture),
-            ("jpg", b"\0\0\0\x20ftypavif\0\0\0\0", Kind::Unreadable("AVIF")),
+            ("jpg", b"8BPS\0\x01", Kind::Unreadable("Photoshop")),
             ("mp4", b"\0\0\0\x20ftypisom\0\0\0\0", Kind::Other),
             ("", b"MM\0*\0\0\0\x08", Kind::Picture),
             ("", b"\0\0\0\x18ftypcrx \0\0\0\0", Kind::Picture),
@@ -133,7 +158,8 @@ mod tests {
             assert_eq!(of(extension, start), kind, "{extension:?} {start:?}");
         }
         assert_eq!(of_extension("json"), Some(Kind::Other), "it need not be opened");
-        let names = ["a/b.JPG", "a/b.MOV", "a.b/0123abc", "a.jpg.part", "a.avif"].map(|name| of_name(Path::new(name)));
-        assert_eq!(names, [Kind::Picture, Kind::Film, Kind::Picture, Kind::Other, Kind::Unreadable("AVIF")]);
+        let names =
+            ["a/b.JPG", "a/b.MOV", "a.b/0123abc", "a.jpg.part", "a.Tar.gz"].map(|name| of_name(Path::new(name)));
+        assert_eq!(names, [Kind::Picture, Kind::Film, Kind::Picture, Kind::Other, Kind::Archive]);
     }
 }

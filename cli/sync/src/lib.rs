@@ -35,11 +35,12 @@ use job::Job;
 pub use observer::{Event, Observer};
 pub use options::Options;
 pub use send::store_pictures;
+pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, Unreadable};
 pub use sources::left_out::{Examples, LeftOut, LeftOutReason};
 pub use sources::picture::{Limits, scale_to_fit};
 pub use sources::picture_file::{PictureFile, Stamp, list_pictures};
-pub use tally::{Doubt, FilmOutcome, MissingImages, Tally};
+pub use tally::{ContainerOutcome, Doubt, MissingImages, Tally};
 use watch::{FolderHistory, watch};
 
 /// Indexes what `options` name, once or (with `watch`) until it is stopped. Creates the collection if it is missing.
@@ -63,8 +64,10 @@ pub async fn run(
     job.report(&tally)?;
     seen.try_again(&tally);
     let failed = tally.failed();
+    let is_in_vain = tally.is_in_vain();
     let result = match (tally.fatal_error, cleaned) {
         (Some(error), _) => Err(error.into()),
+        (None, Ok(())) if is_in_vain => Err(SyncError::Incomplete(failed)),
         (None, cleaned) => cleaned.and_then(|()| job.result(failed)),
     };
     match (options.watch, result) {

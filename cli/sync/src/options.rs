@@ -77,7 +77,8 @@ pub struct Options {
     /// Searches and writes go on meanwhile.
     #[arg(long)]
     pub reencode: bool,
-    /// Exit with 0 even if some files failed or cannot be read, or no picture got its attributes.
+    /// Exit with 0 even if some files failed or cannot be read, or no picture got its attributes. A run after which the
+    /// collection has none of the pictures always fails.
     #[arg(long)]
     pub keep_going: bool,
 }
@@ -87,6 +88,10 @@ fn details() -> String {
         "Ids:\n  A path that is longer than 256 bytes (with the prefix) or not valid text is replaced by ~DIGEST/ and its end.\
          \n\nFilms:\n  Need ffmpeg on this machine. A frame every two seconds and one at each cut become images with ids like \
          film.mp4#t=12.0, and with the attributes \"film\" and \"second\". Frames like the one before are left out.\
+         \n\nPages and archives:\n  Further pages of a TIFF and frames of a DICOM file get ids like scan.tif#page=2. The pictures in \
+         ZIP and tar files get ids like photos.zip#2024/cat.jpg, and attributes from the .json, .txt and .cls files of their names \
+         (WebDataset).\n\nWhat files know:\n  Filters can use taken, year, camera, folder, keywords, rating, width, height, format and \
+         bytes. Sidecars (XMP, Google Takeout) win over a picture's own data, and your attributes over both.\
          \n\nBuckets:\n  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL set the credentials, region and \
          endpoint, as for omma backup.\n\nLeft out, and listed at the end:\n  Hidden files and folders, and those of NAS, \
          sync and system programs: {}.\n  Links are followed; each folder is read once.\n\n{}",

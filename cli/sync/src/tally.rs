@@ -9,15 +9,18 @@ use omma_common::error::Reason;
 
 use crate::error::is_unavailable;
 use crate::record::indexed_file::IndexedFile;
+use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::{Examples, LeftOut};
 use crate::sources::picture_file::Stamp;
 
-/// A film whose frames are in the collection or on their way.
+/// A file with several pictures, which are in the collection or on their way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FilmOutcome {
-    /// Number of its images.
-    pub frames: u64,
+pub struct ContainerOutcome {
+    /// What its parts are.
+    pub kind: ContainerKind,
+    /// Number of its images; of a file with pages, without the first one.
+    pub parts: u64,
     /// Size and time if it was decoded; `None` if that was not necessary.
     pub(crate) decoded: Option<Stamp>,
 }
@@ -62,9 +65,11 @@ impl MissingImages {
 /// What one pass over the files has done.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// Films, by id.
-    pub films: BTreeMap<String, FilmOutcome>,
-    /// Pictures that were not listed: frames of films, and films that cannot be read.
+    /// Films, archives and files with pages, by id.
+    pub containers: BTreeMap<String, ContainerOutcome>,
+    /// The number of pages of each file that was read and may have several, by id.
+    pub(crate) page_counts: HashMap<String, u32>,
+    /// Pictures that were not listed: parts of containers, and containers that cannot be read.
     pub(crate) unlisted: u64,
     /// New images.
     pub created: u64,
@@ -80,8 +85,8 @@ pub struct Tally {
     pub(crate) to_reencode: HashSet<String>,
     /// Ids of images whose picture a model needs, as they have no thumbnail.
     pub(crate) needed: HashSet<String>,
-    /// Frames that were deleted because their film has changed.
-    pub old_frames: Vec<String>,
+    /// Parts that were deleted because their container has changed.
+    pub old_parts: Vec<String>,
     /// Ids of pictures and films that were not stored, because their images may be another folder's.
     pub conflicts: Vec<String>,
     /// Images that were stored already.
@@ -152,6 +157,12 @@ impl Tally {
     /// Images that this pass has created or changed.
     pub fn stored(&self) -> u64 {
         self.created + self.replaced.count + self.updated.count + self.reencoded
+    }
+
+    /// Whether the collection has none of the pictures, and the run has not changed it either.
+    pub fn is_in_vain(&self) -> bool {
+        self.stored() + self.unchanged + self.expired.count + self.deleted.unwrap_or(0) == 0
+            && self.old_parts.is_empty()
     }
 
     /// Pictures and attributes that should be in the collection but are not.

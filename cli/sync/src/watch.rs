@@ -50,7 +50,7 @@ impl FolderHistory {
     /// Begins with a first list. Leaves files out of `inputs` that may still be written.
     pub(crate) fn begin(&mut self, listing: &mut Listing, inputs: &mut Inputs) {
         let now = nanos(SystemTime::now());
-        for files in [&mut inputs.files, &mut inputs.films] {
+        for files in [&mut inputs.files, &mut inputs.containers] {
             let growing = files.extract_if(.., |file| file.stamp.modified.saturating_add(COMPLETE) >= now);
             growing.for_each(|file| listing.left_out.add(LeftOutReason::JustChanged, &file.id));
         }
@@ -70,7 +70,7 @@ impl FolderHistory {
             is_still && self.done.get(&file.id) != Some(&file.stamp) && !moving.contains(&file.id)
         };
         inputs.files.retain(is_ready);
-        inputs.films.retain(is_ready);
+        inputs.containers.retain(is_ready);
         self.just_gone.retain(|id| !listed.contains_key(id));
         for id in self.just_gone.extract_if(.., |id| !moving.contains(id)) {
             self.done.remove(&id);
@@ -115,7 +115,7 @@ fn doubtful(listing: &Listing) -> Vec<String> {
 }
 
 fn stamps(inputs: &Inputs) -> HashMap<String, Stamp> {
-    inputs.files.iter().chain(&inputs.films).map(|file| (file.id.clone(), file.stamp)).collect()
+    inputs.files.iter().chain(&inputs.containers).map(|file| (file.id.clone(), file.stamp)).collect()
 }
 
 /// Watches a folder until `stop`. `failed`: number of pictures that could not be indexed before.
@@ -192,7 +192,7 @@ async fn round(
     listing.unreadable.retain(|file| seen.unreadable.insert(file.id.clone()));
     let mut inputs = seen.compare(&mut listing);
     seen.leave_out_locked(&mut inputs).await?;
-    if inputs.files.is_empty() && inputs.films.is_empty() && !seen.has_missing && listing.unreadable.is_empty() {
+    if inputs.files.is_empty() && inputs.containers.is_empty() && !seen.has_missing && listing.unreadable.is_empty() {
         return Ok(None);
     }
     let done = stamps(&inputs);

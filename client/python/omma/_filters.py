@@ -15,7 +15,7 @@ Where: TypeAlias = str | Mapping[str, Any]
 
 Texts support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `and`, `or`, `not` and parentheses. Strings
 are quoted. Times are written as `2024-05-01`, which means the whole day in UTC, or `2024-05-01T12:00:00Z`. A mistake raises
-InvalidArgumentError, which shows its position.
+InvalidArgumentError, which shows its position. Places are found by `place within 5 km of (48.14, 11.58)`.
 
 A dict such as `{"colour": "red", "size": [38, 40]}` matches images that have all these values. A list matches any of its
 values, and None matches images without the attribute. Use a dict for values that users enter: they need no quotes."""

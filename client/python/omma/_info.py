@@ -60,6 +60,8 @@ class CollectionInfo:
     created: datetime
     thumbnails: bool
     """Whether the collection keeps thumbnails."""
+    keep_places: bool
+    """Whether images keep where their pictures were taken."""
     picture_url: str
     """URL of the original pictures, in which `{id}` stands for the image id. May be empty."""
     expiry_attribute: str
@@ -79,6 +81,7 @@ class CollectionInfo:
             default_model=c.default_vector,
             created=to_datetime(c.create_time),
             thumbnails=not c.without_thumbnails,
+            keep_places=c.keep_places,
             picture_url=c.picture_url,
             expiry_attribute=c.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),

@@ -64,15 +64,17 @@ class Hit:
     relevance: float | None = None
     """The score on a scale that is the same for all models and queries, from 0 to 1: images that match have 0.5 or more.
     None if the model is not calibrated, and for your own embeddings."""
+    file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
+    """See `Image.file_attributes`."""
 
     def __getitem__(self, name: str) -> Value:
-        """Returns an attribute. Raises KeyError if the image does not have it."""
-        return self.attributes[name]
+        """Returns an attribute: your own, or else the file's. Raises KeyError if the image does not have it."""
+        return (self.file_attributes | self.attributes)[name]
 
     @staticmethod
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
-        return Hit(hit.id, hit.score, attributes_from_proto(hit.attributes), relevance)
+        return Hit(hit.id, hit.score, attributes_from_proto(hit.attributes), relevance, attributes_from_proto(hit.file_attributes))
 
 
 @dataclass(frozen=True)
@@ -96,10 +98,12 @@ class Image:
     """The embeddings of the other models by their names, if `embedding` was requested."""
     needs_picture: bool = field(default=False, repr=False)
     """Whether a model has not seen the image, which has no thumbnail either: put its picture again."""
+    file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
+    """What its file knows, such as `taken`, `camera`, `width`, `keywords`. Filters use each one that `attributes` lacks."""
 
     def __getitem__(self, name: str) -> Value:
-        """Returns an attribute. Raises KeyError if the image does not have it."""
-        return self.attributes[name]
+        """Returns an attribute: your own, or else the file's. Raises KeyError if the image does not have it."""
+        return (self.file_attributes | self.attributes)[name]
 
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
@@ -108,7 +112,8 @@ class Image:
         created = to_datetime(image.create_time) if image.HasField("create_time") else None
         others: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
         digest, thumbnail = image.content_digest, image.thumbnail or None
-        return Image(image.id, attributes, digest, embedding, thumbnail, created, image.etag, others, image.needs_picture)
+        needs_picture, of_file = image.needs_picture, attributes_from_proto(image.file_attributes)
+        return Image(image.id, attributes, digest, embedding, thumbnail, created, image.etag, others, needs_picture, of_file)
 
 
 _Record = TypeVar("_Record", bound=Hit | Image)

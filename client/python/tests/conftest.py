@@ -33,6 +33,6 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (root / "broken.png").write_bytes(b"\x89PNG, or not")
     (root / "notes.txt").write_text("no picture")
     os.mkfifo(root / "pipe.jpg")
-    (root / "new.avif").write_bytes(b"\0\0\0\x20ftypavif")
+    (root / "new.psd").write_bytes(b"8BPS")
     (root / ".hidden.jpg").write_bytes(jpeg(draw(99)))
     return root

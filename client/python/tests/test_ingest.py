@@ -32,10 +32,10 @@ def test_a_folder_again_and_again(photos: omma.Collection, folder: Path) -> None
     assert (report.created, report.skipped) == (12, 2)
     assert {failure.id: failure.reason for failure in report.failed} == {
         "broken.png": "INVALID_PICTURE",
-        "new.avif": "UNSUPPORTED_PICTURE",
+        "new.psd": "UNSUPPORTED_PICTURE",
         "pipe.jpg": "FILE_NOT_READABLE",
     }
-    assert "AVIF is not supported: convert it to JPEG" in str(report) and "2 other files skipped" in str(report)
+    assert "PSD is not supported: convert it to JPEG" in str(report) and "2 other files skipped" in str(report)
     photos.put("1.jpg", (folder / "1.jpg").read_bytes(), price=5)
     assert photos.ingest(folder).unchanged == 12
     assert photos.get("1.jpg")["price"] == 5, "attributes stay"

@@ -29,6 +29,7 @@ pub fn embed(picture: &[u8]) -> Result<Vec<f32>, ApiError> {
 struct Stored {
     embedding: Vec<f32>,
     attributes: BTreeMap<String, AttributeValue>,
+    file_attributes: BTreeMap<String, AttributeValue>,
     digest: Vec<u8>,
 }
 
@@ -133,13 +134,13 @@ impl Store {
             }
             None => return Err(ApiError::field("image.content", "must be set")),
         };
-        let stored = Stored { embedding, attributes: image.attributes, digest };
+        let stored = Stored { embedding, attributes: image.attributes, file_attributes: image.file_attributes, digest };
         let effect = match images.get(&image.id) {
             None => PutEffect::Created,
             Some(old)
                 if !old.digest.is_empty()
                     && old.digest == stored.digest
-                    && old.attributes == stored.attributes
+                    && (&old.attributes, &old.file_attributes) == (&stored.attributes, &stored.file_attributes)
                     && !image.reencode =>
             {
                 PutEffect::Unchanged
@@ -161,6 +162,7 @@ impl Store {
         Ok(images.get(id).map(|s| Image {
             id: id.into(),
             attributes: s.attributes.clone(),
+            file_attributes: s.file_attributes.clone(),
             content_digest: s.digest.clone(),
             etag: s.etag(),
             embedding: embedding.then(|| Embedding { values: s.embedding.clone() }),
@@ -229,8 +231,12 @@ impl Store {
                 top.push((id.clone(), score));
             }
         }
-        let hit =
-            |(id, score): (String, f32)| Hit { attributes: images[&id].attributes.clone(), id, score, relevance: None };
+        let hit = |(id, score): (String, f32)| Hit {
+            attributes: images[&id].attributes.clone(),
+            id,
+            score,
+            ..Hit::default()
+        };
         Ok(top.into_sorted().into_iter().map(hit).collect())
     }
 }

@@ -17,7 +17,7 @@ mod parse;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
-    AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition,
+    AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition, WithinCondition,
 };
 
 pub use parse::{GRAMMAR, ParseError, parse};
@@ -68,6 +68,11 @@ pub fn between(attribute: impl Into<String>, least: AttributeValue, most: Attrib
 /// The image has the attribute.
 pub fn exists(attribute: impl Into<String>) -> Filter {
     of(Condition::Exists(ExistsCondition { attribute: attribute.into() }))
+}
+
+/// The place in the attributes `NAME.latitude` and `NAME.longitude` is at most so many `meters` away from a point, in degrees.
+pub fn within(attribute: impl Into<String>, meters: f64, (latitude, longitude): (f64, f64)) -> Filter {
+    of(Condition::Within(WithinCondition { attribute: attribute.into(), latitude, longitude, meters }))
 }
 
 /// All of the filters hold.

@@ -15,7 +15,7 @@ filter     = part { or part }
 part       = condition { and condition }
 condition  = not condition | ( filter ) | exists( name ) | name = value | name != value
            | name < value | name <= value | name > value | name >= value | name between value and value
-           | name [not] in ( value { , value } )
+           | name [not] in ( value { , value } ) | name within number km|m|mi of ( latitude , longitude )
 name       = letters, digits and _ - . : after a letter or _; anything else in `back-quotes`
 value      = 'text' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
 
@@ -203,6 +203,9 @@ impl Parser {
                 (most, None) => between(name, least, most),
             });
         }
+        if self.took_word("within") {
+            return self.circle(name);
+        }
         if self.took_word("in") {
             return Ok(any_value(name, self.values()?));
         }
@@ -227,6 +230,29 @@ impl Parser {
             (">", None) => greater_than(name, value),
             _ => at_least(name, value),
         })
+    }
+
+    /// Parses `5 km of (48.14, 11.58)`.
+    fn circle(&mut self, name: String) -> Result<Filter, Problem> {
+        let distance = self.number()?;
+        let unit = [("km", 1000.0), ("m", 1.0), ("mi", 1609.344)].into_iter().find(|(unit, _)| self.took_word(unit));
+        let (_, meters) = unit.ok_or_else(|| self.expected("km, m or mi"))?;
+        if !self.took_word("of") {
+            return Err(self.expected("\"of\""));
+        }
+        let latitude = self.sign("(").and_then(|()| self.number())?;
+        let longitude = self.sign(",").and_then(|()| self.number())?;
+        self.sign(")").map(|()| super::within(name, distance * meters, (latitude, longitude)))
+    }
+
+    fn number(&mut self) -> Result<f64, Problem> {
+        let number = match self.peek() {
+            Token::Value(AttributeValue { kind: Some(Kind::IntegerValue(n)) }) => *n as f64,
+            Token::Value(AttributeValue { kind: Some(Kind::FloatValue(x)) }) => *x,
+            _ => return Err(self.expected("a number")),
+        };
+        self.next += 1;
+        Ok(number)
     }
 
     /// Parses a number or a time, also in quotes. Nothing else has an order.
@@ -300,97 +326,4 @@ fn joined(mut parts: Vec<Filter>, join: impl Fn(Vec<Filter>) -> Filter) -> Filte
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use attributes::{boolean, float, integer, string, timestamp};
-
-    #[test]
-    fn a_mistake_in_a_long_filter_is_shown_with_its_surroundings() {
-        let text = format!("a = '{}' and ? {}", "é".repeat(70_000), "x".repeat(1000));
-        let message = parse(&text).unwrap_err().to_string();
-        let [problem, shown, mark] = message.lines().collect::<Vec<_>>()[..] else { panic!("{message}") };
-        assert!(problem.starts_with("at character 70012: ") && message.len() < 1000, "{message}");
-        assert_eq!(shown.chars().nth(mark.len() - 1), Some('?'), "{message}");
-    }
-
-    #[test]
-    fn everything_in_the_grammar_is_understood() {
-        let time = |text| timestamp(attributes::parse_timestamp(text).unwrap());
-        for (text, want) in [
-            ("a = 1", equals("a", integer(1))),
-            ("a == -1.5", equals("a", float(-1.5))),
-            ("a=1e3", equals("a", float(1e3))),
-            ("a != 'x'", not(equals("a", string("x")))),
-            ("a<1", less_than("a", integer(1))),
-            ("a <= 1", at_most("a", integer(1))),
-            ("a > 2024-05-01", at_least("a", time("2024-05-02"))),
-            ("a < 2024-05-01", less_than("a", time("2024-05-01"))),
-            ("a <= 2024-02-29", less_than("a", time("2024-03-01"))),
-            ("a = 2024-05-01", within("a".into(), time("2024-05-01"), time("2024-05-02"))),
-            ("a > '2024-05-01'", at_least("a", time("2024-05-02"))),
-            ("a between '1' and \"2.5\"", between("a", integer(1), float(2.5))),
-            ("a = '1'", equals("a", string("1"))),
-            ("a between 2024-01-01 and 2024-12-31", within("a".into(), time("2024-01-01"), time("2025-01-01"))),
-            (
-                "a in (2024-05-01, 3)",
-                any_of([within("a".into(), time("2024-05-01"), time("2024-05-02")), equals("a", integer(3))]),
-            ),
-            ("a >= 2024-05-01T10:00:00+02:00", at_least("a", time("2024-05-01T08:00:00Z"))),
-            (
-                "a BETWEEN 1 AND 2 and b = true",
-                all_of([between("a", integer(1), integer(2)), equals("b", boolean(true))]),
-            ),
-            ("a in ('x', \"y\")", is_in("a", [string("x"), string("y")])),
-            ("a not in (1)", not(is_in("a", [integer(1)]))),
-            ("not exists(sold)", not(exists("sold"))),
-            ("exists = 'exists'", equals("exists", string("exists"))),
-            ("`odd name, and` = 'it\\'s'", equals("odd name, and", string("it's"))),
-            ("exif.iso:100-x = false", equals("exif.iso:100-x", boolean(false))),
-            ("Größe = 1", equals("Größe", integer(1))),
-            (
-                "a = 1 or b = 2 and not (c = 3 or d = 4)",
-                any_of([
-                    equals("a", integer(1)),
-                    all_of([equals("b", integer(2)), not(any_of([equals("c", integer(3)), equals("d", integer(4))]))]),
-                ]),
-            ),
-        ] {
-            assert_eq!(parse(text).as_ref(), Ok(&want), "{text}");
-        }
-    }
-
-    #[test]
-    fn errors_point_at_the_place() {
-        for (text, at, says) in [
-            ("", 0, "expected the name of an attribute, found the end"),
-            ("colour = red", 9, "write a text in quotes: 'red'"),
-            ("a = ", 4, "expected a value, found the end"),
-            ("a 1", 2, "expected a comparison of \"a\""),
-            ("a = 1 b = 2", 6, "expected \"and\", \"or\" or the end, found \"b\""),
-            ("größe = 'x", 8, "never ends"),
-            ("(a = 1", 6, "expected \")\""),
-            ("a in (1, )", 9, "expected a value"),
-            ("a in (1 2)", 8, "expected \",\" or \")\""),
-            ("a between 1 or 2", 12, "expected \"and\""),
-            ("a < 12:30", 4, "neither a number nor a time"),
-            (
-                "taken >= '01.01.2024'",
-                9,
-                "\"01.01.2024\" is neither a number nor a time: write 3, -2.5, 1e9, 2024-05-01",
-            ),
-            ("a between 1 and '2 or 3'", 16, "\"2 or 3\" is neither"),
-            ("a > true", 4, "\"true\" is neither"),
-            ("a between 1 and 2024-05-01", 16, "a number and a time cannot be compared"),
-            ("a = 1 && b = 2", 6, "unexpected '&'"),
-            ("not", 3, "the name of an attribute"),
-            ("and = 1", 0, "the name of an attribute"),
-            (&"(".repeat(100), DEEPEST, "more than"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert!(error.problem.contains(says), "{text}: {error}");
-            assert_eq!(error.before, at, "{text}: {error}");
-        }
-        let shown = parse("größe = rot").unwrap_err().to_string();
-        assert!(shown.ends_with("\n  größe = rot\n          ^"), "{shown}");
-    }
-}
+mod tests;

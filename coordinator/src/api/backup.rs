@@ -250,7 +250,9 @@ fn record(
     if image.create_time.is_some_and(|time| time.seconds > LAST_SECOND) {
         return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
     }
-    validate::attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
+    let (field, mut own) = (format!("{path}.attributes"), image.attributes.clone());
+    validate::of_file(&field, &omma_common::file_attributes::split(&mut own))?;
+    validate::attributes(&field, &own, limits)?;
     Ok(node::PutRecord {
         id: image.id.clone(),
         embeddings: embeddings(path, image, collection)?,

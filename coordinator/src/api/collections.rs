@@ -74,6 +74,7 @@ pub(super) async fn create(
         request_id: identity.request_id.clone(),
         quantization: request.quantization,
         without_thumbnails: request.without_thumbnails,
+        keep_places: request.keep_places,
         picture_url: request.picture_url,
         expiry_attribute: request.expiry_attribute,
     });
@@ -133,8 +134,10 @@ pub(super) async fn update(
     validate::expiry_attribute(request.expiry_attribute.as_deref().unwrap_or_default())?;
     request.default_vector.iter().try_for_each(|name| validate::collection_name("default_vector", name))?;
     let identity = identity(&context, &request, &request.request_id)?;
-    let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url, default_vector, request_id: _ } = request;
-    let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_vector };
+    let pb::UpdateCollectionRequest { name, expiry_attribute, picture_url, default_vector, keep_places, request_id: _ } =
+        request;
+    let update =
+        node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_vector, keep_places };
     let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })
 }

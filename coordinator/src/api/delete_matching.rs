@@ -61,7 +61,7 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
 /// Refuses a filter that holds because no image has an attribute: its name is probably misspelt.
 async fn check_negated(reader: GroupReader<'_>, wanted: &pb::Filter) -> Result<(), ApiError> {
     let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
-    for attribute in filter::attributes(wanted, true) {
+    for attribute in &filter::attributes(wanted, true) {
         if count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
             continue;
         }

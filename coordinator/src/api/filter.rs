@@ -8,7 +8,7 @@ use omma_common::limits::{MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DE
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
-use omma_proto::v1::{AttributeValue, Filter, RangeCondition};
+use omma_proto::v1::{AttributeValue, Filter, RangeCondition, WithinCondition};
 use prost::Message;
 
 use super::validate;
@@ -46,13 +46,13 @@ fn check(field: &str, filter: &Filter) -> Result<(), ApiError> {
 
 /// The attributes in those conditions that the filter negates, or in the others. Images without an attribute satisfy a
 /// negated condition on it, and no other.
-pub(super) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<&str> {
+pub(super) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     add_negated(filter, !negated, &mut found);
     found
 }
 
-fn add_negated<'a>(filter: &'a Filter, negated: bool, found: &mut BTreeSet<&'a str>) {
+fn add_negated(filter: &Filter, negated: bool, found: &mut BTreeSet<String>) {
     let attribute = match &filter.condition {
         None | Some(Condition::Text(_)) => return,
         Some(Condition::Negation(part)) => return add_negated(part, !negated, found),
@@ -63,9 +63,10 @@ fn add_negated<'a>(filter: &'a Filter, negated: bool, found: &mut BTreeSet<&'a s
         Some(Condition::IsIn(c)) => &c.attribute,
         Some(Condition::Range(c)) => &c.attribute,
         Some(Condition::Exists(c)) => &c.attribute,
+        Some(Condition::Within(c)) => &format!("{}.latitude", c.attribute),
     };
     if negated {
-        found.insert(attribute);
+        found.insert(attribute.clone());
     }
 }
 
@@ -91,6 +92,7 @@ fn check_part(field: &str, filter: &Filter, depth: usize, conditions: &mut usize
         }
         Some(Condition::Range(c)) => range(&format!("{field}.range"), c),
         Some(Condition::Exists(c)) => attribute(&format!("{field}.exists"), &c.attribute),
+        Some(Condition::Within(c)) => circle(&format!("{field}.within"), c),
         Some(Condition::AllOf(list)) => check_list(&format!("{field}.all_of"), &list.filters, depth, conditions),
         Some(Condition::AnyOf(list)) => check_list(&format!("{field}.any_of"), &list.filters, depth, conditions),
         Some(Condition::Negation(part)) => check_part(&format!("{field}.negation"), part, depth + 1, conditions),
@@ -113,6 +115,17 @@ fn value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
         return Err(ApiError::field(field, "is a list of strings; compare with its strings one by one"));
     }
     validate::attribute(value).map_err(|problem| ApiError::field(field, problem))
+}
+
+fn circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {
+    attribute(field, &circle.attribute)?;
+    let parts = [
+        ("latitude", circle.latitude.abs() <= 90.0, "must be a latitude from -90 to 90"),
+        ("longitude", circle.longitude.abs() <= 180.0, "must be a longitude from -180 to 180"),
+        ("meters", (0.0..f64::INFINITY).contains(&circle.meters), "must be a distance of 0 or more"),
+    ];
+    let wrong = parts.into_iter().find(|(_, is_right, _)| !is_right);
+    wrong.map_or(Ok(()), |(name, _, problem)| Err(ApiError::field(format!("{field}.{name}"), problem)))
 }
 
 fn range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {

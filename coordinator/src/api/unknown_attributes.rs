@@ -23,9 +23,9 @@ pub(super) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<St
     let (needed, deadline): (Vec<_>, _) = (needed.into_iter().take(MOST).collect(), reader.context.deadline);
     let context = &reader.context.with_deadline(deadline.within(PATIENCE.min(deadline.left() / 2)));
     let reader = GroupReader { context, ..reader };
-    let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(*name)))).collect::<Vec<_>>()).await;
+    let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(name)))).collect::<Vec<_>>()).await;
     let unknown = needed.iter().zip(counts).filter(|(_, count)| *count == Some(0));
-    let unknown: Vec<String> = unknown.map(|(name, _)| (*name).to_owned()).collect();
+    let unknown: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();
     if !unknown.is_empty() && image_count(reader, None).await > Some(0) { unknown } else { Vec::new() }
 }
 

@@ -12,7 +12,9 @@ use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name,
 use omma_common::limits::{MAX_IDS, MAX_PICTURE_URL_BYTES};
 use omma_proto::v1 as pb;
 
-pub(crate) use self::images::{attribute, attributes, embedding, etags, image, image_count, images, new_id, picture};
+pub(crate) use self::images::{
+    attribute, attributes, embedding, etags, image, image_count, images, new_id, of_file, picture,
+};
 pub(crate) use self::reads::{accuracy, freshness, group_by, k, min_relevance, min_score, query_count};
 pub(crate) use self::spaces::{encodable, new_vector, quantization};
 pub(crate) use self::targets::{QueryTerm, target_parts};

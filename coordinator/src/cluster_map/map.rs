@@ -57,6 +57,7 @@ impl Collection {
             quantization: self.entry.quantization,
             cluster_id: self.cluster_id.clone(),
             without_thumbnails: self.entry.without_thumbnails,
+            keep_places: self.entry.keep_places,
             expiry_attribute: self.entry.expiry_attribute.clone(),
             ..GroupRequestHeader::default()
         }

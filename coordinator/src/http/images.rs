@@ -42,6 +42,9 @@ pub(super) struct NewImage {
     /// They replace all previous ones.
     #[serde(deserialize_with = "json::attributes")]
     attributes: BTreeMap<String, pb::AttributeValue>,
+    /// What the sender knows of the picture's file, such as `folder`. These win over what the server reads.
+    #[serde(deserialize_with = "json::attributes")]
+    file_attributes: BTreeMap<String, pb::AttributeValue>,
     /// Encodes the picture even if the same one is stored under this id.
     reencode: bool,
     /// Stores the image only if the stored one has this etag.
@@ -65,10 +68,10 @@ impl NewImage {
             (None, None) => None,
             _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
         };
-        let Self { id, attributes, reencode, if_match, if_absent, amend, .. } = self;
+        let Self { id, attributes, file_attributes, reencode, if_match, if_absent, amend, .. } = self;
         let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
         let (if_match, embeddings) = (if_match.unwrap_or_default(), named(self.embeddings));
-        Ok(pb::NewImage { id, content, attributes, reencode, if_match, if_absent, embeddings, amend })
+        Ok(pb::NewImage { id, content, attributes, file_attributes, reencode, if_match, if_absent, embeddings, amend })
     }
 }
 

@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn the_page_stays_small() {
         let bytes: usize = FILES.iter().map(|(_, content)| content.len()).sum();
-        assert!(bytes < 112_000, "{bytes}");
+        assert!(bytes < 115_000, "{bytes}");
     }
 
     #[test]

@@ -132,11 +132,16 @@ impl<'a> Merge<'a> {
     pub(crate) fn into_responses(self, searching: Duration) -> Vec<SearchResponse> {
         let coverage = coverage(self.asked, &self.failures);
         let responses = self.queries.into_iter().map(|(query, best)| {
-            let hit = |GroupHit { id, score, attributes }| Hit {
-                id,
-                score,
-                relevance: query.scale.map(|scale| relevance(scale, score)),
-                attributes: if self.options.include_attributes { attributes } else { BTreeMap::new() },
+            let hit = |GroupHit { id, score, attributes }| {
+                let mut attributes = if self.options.include_attributes { attributes } else { BTreeMap::new() };
+                let file_attributes = omma_common::file_attributes::split(&mut attributes);
+                Hit {
+                    id,
+                    score,
+                    relevance: query.scale.map(|scale| relevance(scale, score)),
+                    attributes,
+                    file_attributes,
+                }
             };
             let hits = best.into_sorted().into_iter().map(hit).collect();
             let timings = SearchTimings {

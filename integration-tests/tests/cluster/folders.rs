@@ -127,11 +127,11 @@ async fn mixed_folder(shell: &Shell) -> Result<()> {
     shell.picture("mixed/@eaDir/a.png/SYNOPHOTO_THUMB_M.png", 5)?;
     shell.picture("other-disk/b.png", 6)?;
     std::fs::write(shell.path("mixed/large.png")?, png(&draw(7, 400, 300))?)?;
-    std::fs::write(shell.path("mixed/IMG_1.AVIF")?, b"\0\0\0\x18ftypavif\0\0\0\0")?;
+    std::fs::write(shell.path("mixed/IMG_1.PSD")?, b"8BPS\0\x01")?;
     std::os::unix::fs::symlink("../other-disk", shell.path("mixed/linked")?)?;
     std::os::unix::fs::symlink("..", shell.path("mixed/loop")?)?;
     let (report, code) = shell.omma(&["index", "mixed", "-c", "mixed"]).await?;
-    let unreadable = json!([{ "id": "IMG_1.AVIF", "format": "AVIF" }]);
+    let unreadable = json!([{ "id": "IMG_1.PSD", "format": "Photoshop" }]);
     ensure!(code == Some(1) && report["unreadable"] == unreadable, "{report}");
     ensure!(some(&report, &["pictures", "created", "scaled_down"]) == json!([4, 3, 1]), "{report}");
     let (found, _) = shell.omma(&["search", "mixed/large.png", "-c", "mixed", "-k", "1"]).await?;

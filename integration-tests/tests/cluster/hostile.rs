@@ -19,8 +19,6 @@ const COLLECTION: &str = "hostile";
 const MOST_TIME: Duration = Duration::from_secs(20);
 /// Limit for the peak memory of the shard node, in bytes.
 const MOST_MEMORY: u64 = 2 << 30;
-/// Formats that Omma does not support, although the files are valid.
-const OTHER_FORMATS: [&str; 1] = ["avif"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_hostile_file_costs_at_most_one_error() -> Result<()> {
@@ -101,8 +99,8 @@ fn must_be_the_pictures_fault(name: &str, refusal: &Refusal, valid: &[String]) -
         bail!("{name}: {refusal:?}");
     };
     refusal.is(reason, "").with_context(|| name.to_owned())?;
-    let other_format = OTHER_FORMATS.iter().any(|f| name.ends_with(f)) && reason == Reason::UnsupportedPicture;
-    ensure!(other_format || !valid.iter().any(|v| v == name), "{name} is a valid picture: {refusal:?}");
+    let lacks_library = format!("{refusal:?}").contains("libheif: install it");
+    ensure!(lacks_library || !valid.iter().any(|v| v == name), "{name} is a valid picture: {refusal:?}");
     Ok(())
 }
 

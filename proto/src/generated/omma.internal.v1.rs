@@ -496,6 +496,8 @@ pub struct CreateCollection {
     pub picture_url: ::prost::alloc::string::String,
     #[prost(string, tag = "8")]
     pub expiry_attribute: ::prost::alloc::string::String,
+    #[prost(bool, tag = "9")]
+    pub keep_places: bool,
 }
 impl ::prost::Name for CreateCollection {
     const NAME: &'static str = "CreateCollection";
@@ -518,6 +520,9 @@ pub struct UpdateCollection {
     pub picture_url: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
     pub default_vector: ::core::option::Option<::prost::alloc::string::String>,
+    /// False changes nothing.
+    #[prost(bool, tag = "5")]
+    pub keep_places: bool,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -5128,6 +5133,9 @@ pub struct GroupRequestHeader {
     /// recognised after an alias was switched. 0: within the collection.
     #[prost(fixed64, tag = "12")]
     pub request_scope: u64,
+    /// Keep the places of new pictures.
+    #[prost(bool, tag = "13")]
+    pub keep_places: bool,
 }
 impl ::prost::Name for GroupRequestHeader {
     const NAME: &'static str = "GroupRequestHeader";

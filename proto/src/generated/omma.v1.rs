@@ -51,6 +51,9 @@ pub struct Collection {
     /// Name of the vector that searches use unless they name others.
     #[prost(string, tag = "13")]
     pub default_vector: ::prost::alloc::string::String,
+    /// Images keep where their pictures were taken: see Image.file_attributes.
+    #[prost(bool, tag = "14")]
+    pub keep_places: bool,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -189,6 +192,9 @@ pub struct CreateCollectionRequest {
     #[prost(message, repeated, tag = "8")]
     #[serde(deserialize_with = "crate::json::list")]
     pub vectors: ::prost::alloc::vec::Vec<NewVector>,
+    /// See Collection.keep_places.
+    #[prost(bool, tag = "9")]
+    pub keep_places: bool,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -351,6 +357,9 @@ pub struct UpdateCollectionRequest {
     /// See Collection.default_vector. The vector may still be filling: searches then miss images. Absent: unchanged.
     #[prost(string, optional, tag = "5")]
     pub default_vector: ::core::option::Option<::prost::alloc::string::String>,
+    /// Turns Collection.keep_places on, for good. Stored images get their places when they are put with NewImage.reencode.
+    #[prost(bool, tag = "6")]
+    pub keep_places: bool,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -3639,6 +3648,14 @@ pub struct Image {
     #[prost(bool, tag = "9")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub needs_picture: bool,
+    /// What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
+    /// pages; of DICOM modality, body_part and series; place.latitude and place.longitude if the collection keeps places; and
+    /// folder, if the sender has named it. Filters, counts and orders use each one that attributes does not have.
+    #[prost(btree_map = "string, message", tag = "10")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
 }
 impl ::prost::Name for Image {
     const NAME: &'static str = "Image";
@@ -3762,7 +3779,7 @@ impl Consistency {
 /// that does not compare with the value, no comparison holds, and so its negation holds.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Filter {
-    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub condition: ::core::option::Option<filter::Condition>,
 }
 /// Nested message and enum types in `Filter`.
@@ -3787,9 +3804,11 @@ pub mod filter {
         #[prost(message, tag = "7")]
         Negation(::prost::alloc::boxed::Box<super::Filter>),
         /// A whole filter as text, such as "colour = 'red' and price < 10"; not a part of another one. It has =, !=, <, <=, >,
-        /// >=, between, in (…), exists(…), and, or, not and parentheses. An empty text is no filter.
+        /// >=, between, in (…), exists(…), within … km of (…), and, or, not and parentheses. An empty text is no filter.
         #[prost(string, tag = "8")]
         Text(::prost::alloc::string::String),
+        #[prost(message, tag = "9")]
+        Within(super::WithinCondition),
     }
 }
 impl ::prost::Name for Filter {
@@ -3911,6 +3930,32 @@ impl ::prost::Name for ExistsCondition {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.ExistsCondition".into()
+    }
+}
+/// A place is at most a distance away from a point, along the surface of the earth. A place consists of two attributes with
+/// numbers of degrees: "place.latitude" and "place.longitude", if it is called "place".
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WithinCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// -90 to 90; north is positive.
+    #[prost(double, tag = "2")]
+    pub latitude: f64,
+    /// -180 to 180; east is positive.
+    #[prost(double, tag = "3")]
+    pub longitude: f64,
+    /// Not negative.
+    #[prost(double, tag = "4")]
+    pub meters: f64,
+}
+impl ::prost::Name for WithinCondition {
+    const NAME: &'static str = "WithinCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.WithinCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.WithinCondition".into()
     }
 }
 /// Long work on the images of a collection.
@@ -5661,6 +5706,13 @@ pub struct NewImage {
     /// attributes, and the vectors must have no model. IMAGE_NOT_FOUND if there is no such image.
     #[prost(bool, tag = "9")]
     pub amend: bool,
+    /// What the sender knows of the picture's file, such as its folder or the content of a sidecar: see
+    /// Image.file_attributes for the names. These win over what the server reads. They need a picture, and stay while it does.
+    #[prost(btree_map = "string, message", tag = "10")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
     #[prost(oneof = "new_image::Content", tags = "2, 3")]
     pub content: ::core::option::Option<new_image::Content>,
 }
@@ -5668,8 +5720,8 @@ pub struct NewImage {
 pub mod new_image {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Content {
-        /// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, or a camera's raw file, whose preview is used. Of an
-        /// animation, the first frame that shows something is used.
+        /// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera's raw file, whose
+        /// preview is used. Of an animation, the first frame that shows something is used; of several pages, the first.
         #[prost(bytes, tag = "2")]
         Picture(::prost::bytes::Bytes),
         /// An embedding that was computed elsewhere, for the collection's first vector: see NamedVector.id.
@@ -8104,6 +8156,12 @@ pub struct Hit {
     #[prost(float, optional, tag = "4")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relevance: ::core::option::Option<f32>,
+    /// See Image.file_attributes. Returned with attributes.
+    #[prost(btree_map = "string, message", tag = "5")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
 }
 impl ::prost::Name for Hit {
     const NAME: &'static str = "Hit";

@@ -5,28 +5,26 @@ use std::io;
 use std::path::Path;
 
 use omma_common::error::{ApiError, Reason};
-use omma_decode::DecodeError;
+use omma_decode::{DecodeError, Limit};
+
+const MAX_MESSAGE_CHARACTERS: usize = 500;
 
 /// What is wrong with a model, as a part of a sentence.
 pub(super) type Problem = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a picture was not decoded.
 pub(super) fn not_decoded(error: DecodeError) -> ApiError {
+    // The words are those of a child process.
+    let message: String = error.to_string().chars().filter(|c| !c.is_control()).take(MAX_MESSAGE_CHARACTERS).collect();
     match error {
-        DecodeError::Invalid(message) => ApiError::new(Reason::InvalidPicture, message),
-        DecodeError::Unsupported(message) => ApiError::new(Reason::UnsupportedPicture, message),
-        DecodeError::TooLarge { message, limit: None } => ApiError::new(Reason::PictureTooLarge, message),
-        DecodeError::TooLarge { message, limit: Some((name, limit)) } => {
-            ApiError::new(Reason::PictureTooLarge, message).with_limit(name, limit)
+        DecodeError::Invalid(_) => ApiError::new(Reason::InvalidPicture, message),
+        DecodeError::Unsupported(_) | DecodeError::Cancelled => ApiError::new(Reason::UnsupportedPicture, message),
+        DecodeError::TooLarge { limit: None, .. } => ApiError::new(Reason::PictureTooLarge, message),
+        DecodeError::TooLarge { limit: Some((limit, value)), .. } => {
+            let name = if limit == Limit::Pixels { "max-picture-pixels" } else { "picture side" };
+            ApiError::new(Reason::PictureTooLarge, message).with_limit(name, value)
         }
-        // Only the deadline ends the wait for memory.
-        DecodeError::Cancelled => late(),
     }
-}
-
-/// The pixels of a picture could not be prepared for the model.
-pub(super) fn not_prepared(reason: impl Display) -> ApiError {
-    ApiError::new(Reason::InvalidPicture, format!("the decoded picture is damaged: {reason}"))
 }
 
 pub(super) fn late() -> ApiError {
@@ -70,9 +68,8 @@ mod tests {
             let error = not_decoded(error);
             assert_eq!((error.reason, error.message.as_str(), error.metadata.len()), (reason, "why", 0));
         }
-        let error = not_decoded(too_large(Some(("max-picture-pixels", 10_000))));
+        let error = not_decoded(too_large(Some((Limit::Pixels, 10_000))));
         assert_eq!(error.reason, Reason::PictureTooLarge);
         assert_eq!(error.metadata, [("limit_name", "max-picture-pixels".to_owned()), ("limit", "10000".to_owned())]);
-        assert_eq!(not_decoded(DecodeError::Cancelled).reason, Reason::DeadlineExceeded);
     }
 }

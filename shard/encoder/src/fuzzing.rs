@@ -11,7 +11,7 @@ use super::model::{Model, ModelSource};
 const MAX_PIXELS: u64 = 1 << 18;
 
 fn decode(bytes: &[u8], needed: u32) -> Option<Picture> {
-    crate::picture::decode(Decode { max_pixels: MAX_PIXELS, needed, reserve: &mut |_| Ok(()) }, bytes).ok()
+    Decode { max_pixels: MAX_PIXELS, needed, page: 0, reserve: &mut |_| Ok(()) }.run(bytes).ok()
 }
 
 /// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.
@@ -24,10 +24,10 @@ pub fn picture(bytes: &[u8]) {
     let Some(picture) = decode(bytes, u32::MAX) else { return };
     let pixels = &picture.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
-    let numbers = model.preprocessing.apply(&picture, &mut Resizer::new()).unwrap_or_else(|problem| {
+    let seen = model.preprocessing.pixels(&picture, &mut Resizer::new()).unwrap_or_else(|problem| {
         panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
     });
-    assert!(numbers.iter().all(|x| x.is_finite()));
+    assert!(model.preprocessing.normalise(&seen).iter().all(|x| x.is_finite()));
 }
 
 /// Decodes a JPEG at full and at reduced size, for which the decoders differ. If both succeed, the sizes must match.

@@ -1,6 +1,6 @@
 //! Turns pictures and texts into embeddings.
 //!
-//! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input) → `inference` (ONNX Runtime), run by the threads
+//! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input), both in a sandbox → `inference` (ONNX Runtime), run by the threads
 //! of `pipeline`. `text` embeds texts. `model` reads a model's files, `transformer` builds graphs from those of publishers,
 //! and `loaded` holds a model's sessions.
 //!
@@ -48,6 +48,7 @@ pub use transformer::{Precision, check_architecture};
 use inference::runtime::{self, Runtime};
 use model::Model;
 use model::footprint::Footprint;
+use picture::decoder::Decoder;
 use pipeline::budget::Budget;
 use pipeline::{Pipeline, Purpose};
 
@@ -127,6 +128,7 @@ impl Encoder {
     /// # Errors
     /// If the library, the model or the device cannot be used.
     pub fn start(mut config: EncoderConfig) -> Result<Self, ApiError> {
+        Decoder::check()?;
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
         if config.decode_threads == 0 {

@@ -2,7 +2,7 @@
 
 #![allow(unsafe_code)]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// From now on this thread, and every thread that it starts, has the greatest niceness: it gets a seventieth of the time of a
 /// thread that competes with it. `SCHED_IDLE` lets others run no sooner, and would keep them waiting five times as long for a
@@ -55,50 +55,5 @@ pub(crate) fn return_free_memory() {
             Some(control) => control(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0),
             None => libc::malloc_trim(0),
         };
-    }
-}
-
-/// A clock that any thread can read.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Clock {
-    Wall(Instant),
-    /// The processor time of one thread.
-    #[cfg(target_os = "linux")]
-    Thread(libc::clockid_t),
-}
-
-impl Clock {
-    pub(crate) fn wall() -> Self {
-        Self::Wall(Instant::now())
-    }
-
-    /// Only advances while the calling thread runs.
-    pub(crate) fn of_this_thread() -> Self {
-        #[cfg(target_os = "linux")]
-        {
-            let mut id = 0;
-            // SAFETY: this thread exists, and `id` outlives the call.
-            if unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &mut id) } == 0 {
-                return Self::Thread(id);
-            }
-        }
-        Self::wall()
-    }
-
-    /// The time since an arbitrary moment; zero once the clock's thread has ended.
-    pub(crate) fn now(self) -> Duration {
-        match self {
-            Self::Wall(start) => start.elapsed(),
-            #[cfg(target_os = "linux")]
-            Self::Thread(id) => {
-                // SAFETY: the time consists of integers, and outlives the call. An unknown id is an error that leaves it zero.
-                let time = unsafe {
-                    let mut time: libc::timespec = std::mem::zeroed();
-                    libc::clock_gettime(id, &mut time);
-                    time
-                };
-                Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
-            }
-        }
     }
 }

@@ -14,17 +14,16 @@ pub(crate) mod budget;
 pub(crate) mod fair_queue;
 pub(crate) mod model_queue;
 mod picture;
-mod priority;
 mod wait_estimate;
-mod watchdog;
 mod work;
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::TracePoint;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -36,7 +35,6 @@ use super::metrics::{PICTURES, PICTURES_OK};
 use budget::Budget;
 use fair_queue::{FairQueue, Flow};
 use model_queue::{Counters, ModelQueue};
-use watchdog::Watchdog;
 
 /// Bytes per permit of `waiting_bytes`: a semaphore counts permits in 32 bits.
 const BYTES_PER_PERMIT: usize = 1024;
@@ -70,6 +68,8 @@ pub struct Encoded {
     pub thumbnail: Bytes,
     /// Names of the colours in the middle of the picture, the most common first.
     pub colours: Vec<&'static str>,
+    /// What its file knows.
+    pub file_attributes: Attributes,
     /// Time for decoding and preprocessing.
     pub decode: Duration,
     /// Time in the queues before decoding and before inference.
@@ -100,12 +100,10 @@ pub(super) struct Pipeline {
     shared: Arc<Shared>,
     pictures: Arc<Semaphore>,
     waiting_bytes: Arc<Semaphore>,
-    /// Dropping this ends the watchdog thread.
-    _stop_watchdog: mpsc::Sender<()>,
 }
 
 impl Pipeline {
-    /// Starts `decode_threads` + 1 threads that decode, and the watchdog. `config` has the number in use, not 0.
+    /// Starts `decode_threads` + 1 threads that decode. `config` has the number in use, not 0.
     pub(super) fn start(mut config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
         config.queue = config.queue.clamp(1, Semaphore::MAX_PERMITS);
         let waiting = config.waiting_bytes.div_ceil(BYTES_PER_PERMIT).min(Semaphore::MAX_PERMITS);
@@ -119,19 +117,15 @@ impl Pipeline {
             purpose,
             to_decode: FairQueue::new(per_client),
             budget,
-            watchdog: Watchdog::new(config.decode_timeout),
             config,
             counters: Counters::default(),
         });
-        let (stop_watchdog, stopped) = mpsc::channel();
         let waiting_bytes = Arc::new(Semaphore::new(waiting));
-        let pipeline = Self { shared: Arc::clone(&shared), pictures, waiting_bytes, _stop_watchdog: stop_watchdog };
+        let pipeline = Self { shared: Arc::clone(&shared), pictures, waiting_bytes };
         for number in 0..=decode_threads {
             let shared = Arc::clone(&shared);
             spawn(format!("{name}-{number}"), move || shared.decode_loop())?;
         }
-        let watchdog = Arc::clone(&shared);
-        spawn(format!("{name}-watch"), move || watchdog.watchdog_loop(&stopped))?;
         Ok(pipeline)
     }
 

@@ -55,7 +55,8 @@ impl GroupRead {
         for id in &request.ids {
             self.check_deadline()?;
             let found = self.state.get(self.header.collection_uid, id, parts).map_err(|e| self.error(e))?;
-            if let Some(image) = found.filter(|i| !expiry.as_ref().is_some_and(|expiry| expiry.includes(&i.attributes)))
+            if let Some(image) =
+                found.filter(|image| !expiry.as_ref().is_some_and(|expiry| expiry.includes_image(image)))
             {
                 budget.take(&image)?;
                 images.push(image);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::file_attributes::{join, retain_kept};
 use omma_common::ids::{FIRST_VECTOR, VectorId};
 use omma_common::retry::Backoff;
 use omma_common::vector::{normalise, to_bytes};
@@ -53,7 +54,8 @@ impl RecordBuilder<'_> {
     }
 
     async fn record(&self, position: usize, image: NewImage) -> ApiResult<PutRecord> {
-        let NewImage { id, content, attributes, reencode, if_match, if_absent, embeddings, amend } = image;
+        let NewImage { id, content, attributes, file_attributes, reencode, if_match, if_absent, embeddings, amend } =
+            image;
         let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
         let named = embeddings.into_iter().map(|(name, embedding)| self.sent(|vector| vector.name == name, embedding));
         let embeddings = named.collect::<ApiResult<BTreeMap<_, _>>>()?;
@@ -73,6 +75,10 @@ impl RecordBuilder<'_> {
             Some(Content::Picture(picture)) => {
                 let stored = self.picture(position, &record.id, picture, reencode).await?;
                 add_colours(&mut record.attributes, stored.colours);
+                let mut of_file = stored.file_attributes;
+                of_file.extend(file_attributes);
+                retain_kept(&mut of_file, self.header.keep_places, &self.header.expiry_attribute);
+                join(&mut record.attributes, of_file);
                 record.embeddings.extend(stored.embeddings);
                 (record.thumbnail, record.content_digest) = (stored.thumbnail, stored.content_digest);
             }
@@ -115,12 +121,17 @@ impl RecordBuilder<'_> {
         let lacking = vectors().filter(|v| !(found.embeddings.contains_key(&v.id) || v.background && can_follow));
         let (here, elsewhere): (Vec<_>, Vec<_>) =
             lacking.map(|v| (v, self.node.models.get(space_id(v)))).partition(|(_, model)| model.is_some());
-        if is_new || !here.is_empty() {
+        // An image from an older backup has none.
+        let is_unread = found.file_attributes.is_empty();
+        if is_unread || !here.is_empty() {
             let models: Vec<_> = here.iter().filter_map(|(_, model)| model.clone()).collect();
             let encoded = self.encode(position, &picture, &models, is_new && can_follow).await?;
             found
                 .embeddings
                 .extend(here.iter().zip(&encoded.embeddings).map(|((v, _), values)| (v.id, to_bytes(values))));
+            if is_unread {
+                found.file_attributes = encoded.file_attributes;
+            }
             if is_new {
                 (found.thumbnail, found.colours) = (encoded.thumbnail, Some(colours::value(&encoded.colours)));
             }

@@ -127,6 +127,7 @@ mod tests {
                 request_id: request_id.clone(),
                 quantization: 3,
                 without_thumbnails: true,
+                keep_places: true,
                 picture_url: longest("u", i, MAX_PICTURE_URL_BYTES),
                 expiry_attribute: longest("e", i, MAX_ATTRIBUTE_NAME_BYTES),
             };

@@ -178,6 +178,7 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
         create_time: create.create_time,
         quantization: create.quantization,
         without_thumbnails: create.without_thumbnails,
+        keep_places: create.keep_places,
         picture_url: create.picture_url,
         expiry_attribute: create.expiry_attribute,
         // The coordinator adds counts and digest when it answers.
@@ -214,6 +215,7 @@ fn update_collection(metadata: &mut Metadata, update: UpdateCollection) -> Appli
     if let Some(url) = update.picture_url {
         collection.picture_url = url;
     }
+    collection.keep_places |= update.keep_places;
     let changed = *collection != before;
     done(collection.clone(), changed)
 }

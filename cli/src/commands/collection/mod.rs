@@ -73,6 +73,9 @@ pub(crate) struct CreateArgs {
     /// and a model that is added later needs all pictures again.
     #[arg(long)]
     without_thumbnails: bool,
+    /// Keep where pictures were taken, for filters such as "place within 5 km of (48.14, 11.58)".
+    #[arg(long)]
+    keep_places: bool,
     /// URL of the original pictures, with {id} for an image's id: https://example.org/photos/{id}.
     #[arg(long, value_name = "URL")]
     picture_url: Option<String>,
@@ -95,6 +98,9 @@ pub(crate) struct Changes {
     /// URL of the original pictures; see `omma collection create --help`.
     #[arg(long, value_name = "URL")]
     picture_url: Option<String>,
+    /// Keep where pictures were taken, from now on and for good. `omma index --reencode` adds it to stored images.
+    #[arg(long)]
+    keep_places: bool,
     /// The model or vector that searches use unless they name others. If it is still filling, they miss images.
     #[arg(long, visible_alias = "default-vector", value_name = "NAME")]
     default_model: Option<String>,
@@ -136,6 +142,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let changes = CollectionChanges {
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
                 picture_url: changes.picture_url,
+                keep_places: changes.keep_places,
                 default_vector: changes.default_model,
             };
             let changed = omma.update_collection(&name, changes).await?;
@@ -170,6 +177,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         vectors,
         quantization: args.quantization.unwrap_or_default(),
         without_thumbnails: args.without_thumbnails,
+        keep_places: args.keep_places,
         picture_url: args.picture_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
     };

@@ -13,12 +13,13 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
     let images = collection.image_count.map(|n| format!(", with {}", count(n, "image", "images")));
     let created = collection.create_time.map(|time| prost_types::Timestamp { nanos: 0, ..time });
     format!(
-        "Collection {}, created at {}{}\n\n{}{}",
+        "Collection {}, created at {}{}\n\n{}{}{}",
         collection.name,
         created.unwrap_or_default(),
         images.unwrap_or_default(),
         rows(std::slice::from_ref(collection), false),
-        expiry(collection, expired)
+        expiry(collection, expired),
+        if collection.keep_places { "\nIt keeps where pictures were taken." } else { "" }
     )
 }
 

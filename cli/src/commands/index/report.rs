@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_sync::{Doubt, Examples, Failure, LeftOutReason, Tally};
+use omma_sync::{ContainerKind, Doubt, Examples, Failure, LeftOutReason, Tally};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
@@ -21,6 +21,7 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
     let seconds = tally.took.as_secs_f64().max(1e-6);
     let left_out =
         |(why, left): (&LeftOutReason, &Examples)| json!({ "why": why, "count": left.count, "example": left.example });
+    let [(films, frames), (archives, members), (_, further_pages)] = containers(tally);
     json!({
         "collection": collection,
         "pictures": tally.total,
@@ -35,13 +36,16 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
         "no_pictures": tally.left_out.count(LeftOutReason::NoPicture),
         "left_out": tally.left_out.0.iter().map(left_out).collect::<Vec<_>>(),
         "scaled_down": tally.scaled.len(),
-        "films": tally.films.len(),
-        "frames": tally.films.values().map(|film| film.frames).sum::<u64>(),
+        "films": films.count,
+        "frames": frames,
+        "archives": archives.count,
+        "members": members,
+        "further_pages": further_pages,
         "gone": tally.missing_images.ids,
         "kept": tally.missing_images.kept_count(),
         "conflicts": tally.conflicts,
         "deleted": tally.deleted.unwrap_or(0),
-        "old_frames": tally.old_frames.len(),
+        "old_frames": tally.old_parts.len(),
         "odd_values": tally.odd_values.count,
         "unmatched": tally.unmatched.count,
         "interrupted": tally.interrupted,
@@ -50,6 +54,19 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
         "images_per_second": tally.stored() as f64 / seconds,
         "megabytes_per_second": tally.bytes_sent as f64 / 1e6 / seconds,
         "error": tally.fatal_error.as_ref().map(json::error),
+    })
+}
+
+/// The films, the archives, and the files with pages; each with the number of their parts.
+fn containers(tally: &Tally) -> [(Examples, u64); 3] {
+    [ContainerKind::Film, ContainerKind::Archive, ContainerKind::Pages].map(|kind| {
+        let (mut files, mut parts) = (Examples::default(), 0);
+        let has_parts = |count: u64| count > 0 || kind != ContainerKind::Pages;
+        for (id, one) in tally.containers.iter().filter(|(_, one)| one.kind == kind && has_parts(one.parts)) {
+            files.add(id);
+            parts += one.parts;
+        }
+        (files, parts)
     })
 }
 
@@ -76,9 +93,11 @@ fn for_people(collection: &str, tally: &Tally) -> String {
     add("scaled down before sending:", &examples(tally.scaled.iter()), "large picture", "large pictures", "");
     add("replaced:", &tally.replaced, "image that had another picture", "images that had other pictures", "");
     add("new attributes:", &tally.updated, "image", "images", "");
-    let frames = count(tally.films.values().map(|film| film.frames).sum(), "frame", "frames");
-    add(&format!("films: {frames} of"), &examples(tally.films.keys()), "film", "films", "");
-    add("deleted, because the film was changed:", &examples(tally.old_frames.iter()), "frame", "frames", "");
+    let [(films, frames), (archives, members), (paged, further_pages)] = containers(tally);
+    add(&format!("films: {} of", count(frames, "frame", "frames")), &films, "film", "films", "");
+    add(&format!("archives: {} in", count(members, "picture", "pictures")), &archives, "archive", "archives", "");
+    add(&format!("pages: {} of", count(further_pages + paged.count, "page", "pages")), &paged, "file", "files", "");
+    add("deleted, because their file no longer has them:", &examples(tally.old_parts.iter()), "image", "images", "");
     let hint = " (--include-expired brings them back, and so does --attributes with a later time)";
     add("expired or deleted, and not stored again:", &tally.expired, "image", "images", hint);
     let what =

@@ -56,7 +56,7 @@ impl FolderContent {
 
     /// Adds another list of the folder. A file is only missing if it is missing in all lists.
     pub(crate) fn add(&mut self, listing: &Listing) {
-        for file in listing.files.iter().chain(&listing.films) {
+        for file in listing.files.iter().chain(&listing.containers) {
             self.ids.insert(file.id.clone());
             self.stamps.push((file.id.clone(), file.stamp));
         }

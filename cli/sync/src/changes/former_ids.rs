@@ -49,7 +49,7 @@ impl FormerIds {
             others.take(MAX_SUSPECTS).copied().collect::<Vec<_>>()
         };
         let is_elsewhere = |id: &str| !elsewhere(id).is_empty();
-        let changed = files.iter().filter(|file| record.digest(file).is_none() && !record.has_film(file));
+        let changed = files.iter().filter(|file| record.digest(file).is_none() && !record.has_container(file));
         let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
         let mut former = Self::default();
         for (id, indexed) in &record.indexed {

@@ -21,14 +21,16 @@ use crate::changes::folder_content::FolderContent;
 use crate::changes::former_ids::FormerIds;
 use crate::changes::missing_images::{self, Prune};
 use crate::error::{SyncError, blocking};
-use crate::ids::frame_of;
+use crate::ids::container_of;
 use crate::observer::{Event, Observer};
 use crate::options::Options;
 use crate::record::index_record::IndexRecord;
 use crate::send::{RecordTrust, Settings, index};
+use crate::sources::container::ContainerKind;
 use crate::sources::films::Ffmpeg;
 use crate::sources::left_out::{Examples, LeftOutReason};
 use crate::sources::origin::Origin;
+use crate::sources::picture_file::take_films;
 use crate::sources::picture_file::{FileSelection, Inputs, Listing};
 use crate::sources::source::Source;
 use crate::tally::Tally;
@@ -211,13 +213,14 @@ impl<'a> Job<'a> {
         }
         let has_all = self.source.is_whole()
             && listing.scope.is_empty()
-            && (inputs.files.len(), inputs.films.len()) == (listing.files.len(), listing.films.len());
+            && (inputs.files.len(), inputs.containers.len()) == (listing.files.len(), listing.containers.len());
         let keeps_times = matches!(self.origin, Origin::Disk);
         let mut folder_content = FolderContent::of(&listing, &self.selection.prefix, &self.record, keeps_times);
-        let ffmpeg = if listing.films.is_empty() { None } else { Ffmpeg::find(self.args.film_timeout).await };
+        let has_films = listing.containers.iter().any(|file| ContainerKind::of(file) == ContainerKind::Film);
+        let ffmpeg = if has_films { Ffmpeg::find(self.args.film_timeout).await } else { None };
         let (given, unmatched) = self.given(&listing);
         if ffmpeg.is_none() {
-            let films = std::mem::take(&mut inputs.films);
+            let films = take_films(&mut inputs.containers);
             // The user has asked for these films, or for nothing else.
             match matches!(self.source, Source::Files(_)) || listing.files.is_empty() {
                 true => {
@@ -229,7 +232,7 @@ impl<'a> Job<'a> {
         let former = FormerIds::of(&self.record, &folder_content, &[listing.all(), listing.unopened].concat());
         let settings = Settings {
             given: &given,
-            vectors: &self.collection.vectors,
+            collection: &self.collection,
             replace_attributes: self.args.replace_attributes,
             reencode: self.args.reencode,
             replace: self.may_replace,
@@ -272,6 +275,7 @@ impl<'a> Job<'a> {
         stop: &Shutdown,
     ) -> Result<(), SyncError> {
         let is_unchanged = trust == RecordTrust::Stored && tally.indexed.is_empty() && tally.unanswered.is_empty();
+        let is_unchanged = is_unchanged && tally.containers.values().all(|container| container.decoded.is_none());
         let recorded = self.record.counts();
         self.record.take(tally);
         let (interrupted, whole) = (tally.interrupted, self.source.is_whole());
@@ -288,7 +292,7 @@ impl<'a> Job<'a> {
         self.record.retain_replaced(|stamp| is_unstored(stamp) || folder_content.is_changing());
         let was_current = self.record.is_current(&self.collection.digest);
         let was_looked_up = |id: &String| {
-            let was_read = frame_of(id).is_none_or(|(film, _)| tally.films.contains_key(film));
+            let was_read = container_of(id).is_none_or(|file| tally.containers.contains_key(file));
             folder_content.is_missing(id) || (folder_content.has(id) && was_read)
         };
         let knows_all = has_all && self.record.indexed.keys().all(was_looked_up);

@@ -21,7 +21,7 @@ use tokio::sync::OnceCell;
 use super::indexed_file::IndexedFile;
 use super::journal::Journal;
 use super::record_folder::{images_of_others, lock_beside, record_file, replace, stamp_of};
-use crate::ids::frame_of;
+use crate::ids::{container_of, file_of};
 use crate::lookup::{LOOKUP_IMAGES, by_id};
 use crate::observer::Observer;
 use crate::sources::picture_file::{PictureFile, Stamp, nanos};
@@ -30,7 +30,7 @@ use crate::tally::Tally;
 /// First line of the file; another version is ignored. The version must also change with the way pictures are scaled
 /// down, as that changes their digests.
 const HEADER: &str = "omma indexed 2";
-/// Beginning of the lines of films.
+/// Beginning of the lines of containers.
 const FILM: &str = "film ";
 /// Beginning of the third line, which has the prefix of the ids.
 pub(crate) const PREFIX: &str = "prefix ";
@@ -54,7 +54,7 @@ pub(crate) struct IndexRecord {
     /// The collection's attribute that says when images expire; empty if they never do.
     pub(crate) expiry_attribute: String,
     /// Films that were decoded, each with its number of frames.
-    films: HashMap<String, (Stamp, u64)>,
+    containers: HashMap<String, (Stamp, u64)>,
     /// Size and time of the file when it was last read or written. Other runs over the folder write it, too.
     on_disk: Option<Stamp>,
     /// Ids that this run has changed in `indexed` since then.
@@ -65,7 +65,7 @@ pub(crate) struct IndexRecord {
     others: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
 }
 
-pub(crate) type FramesByFilm = HashMap<String, Vec<(String, blake3::Hash)>>;
+pub(crate) type PartsByContainer = HashMap<String, Vec<(String, blake3::Hash)>>;
 
 impl IndexRecord {
     /// Reads the record of `folder` in `collection`; an empty one without a folder. Blocks.
@@ -85,8 +85,8 @@ impl IndexRecord {
         let mut theirs = parse(&std::fs::read_to_string(file).ok()?)?;
         theirs.indexed.retain(|id, _| !self.changed.contains(id));
         theirs.indexed.extend(self.indexed.extract_if(|id, _| self.changed.contains(id)));
-        theirs.films.extend(self.films.drain());
-        (self.indexed, self.films, self.on_disk) = (theirs.indexed, theirs.films, Some(on_disk));
+        theirs.containers.extend(self.containers.drain());
+        (self.indexed, self.containers, self.on_disk) = (theirs.indexed, theirs.containers, Some(on_disk));
         Some(theirs.collection_digest)
     }
 
@@ -157,28 +157,33 @@ impl IndexRecord {
         others.is_none_or(|others| others.contains(&(id.to_owned(), digest)))
     }
 
-    /// Frames of all films that were indexed completely.
-    pub(crate) fn frames(&self) -> FramesByFilm {
-        let mut frames = FramesByFilm::new();
+    /// The parts of all containers that were indexed completely.
+    pub(crate) fn parts(&self) -> PartsByContainer {
+        let mut frames = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
-            if let Some((film, _)) = frame_of(id).filter(|_| indexed.is_reliable())
-                && self.films.get(film).is_some_and(|(stamp, _)| *stamp == indexed.stamp)
+            if let Some(film) = container_of(id).filter(|_| indexed.is_reliable())
+                && self.containers.get(film).is_some_and(|(stamp, _)| *stamp == indexed.stamp)
             {
                 frames.entry(film.to_owned()).or_default().push((id.clone(), indexed.digest));
             }
         }
-        frames.retain(|film, frames| self.films.get(film).is_some_and(|(_, count)| *count == frames.len() as u64));
+        frames.retain(|film, frames| self.containers.get(film).is_some_and(|(_, count)| *count == frames.len() as u64));
         frames
     }
 
-    /// Whether a film has not changed since it was recorded.
-    pub(crate) fn has_film(&self, film: &PictureFile) -> bool {
-        film.stamp.modified != 0 && self.films.get(&film.id).is_some_and(|(stamp, _)| *stamp == film.stamp)
+    /// The number of parts that a container had when it was read to its end.
+    pub(crate) fn part_count(&self, id: &str) -> Option<u64> {
+        self.containers.get(id).map(|(_, count)| *count)
+    }
+
+    /// Whether a container has not changed since it was recorded.
+    pub(crate) fn has_container(&self, film: &PictureFile) -> bool {
+        film.stamp.modified != 0 && self.containers.get(&film.id).is_some_and(|(stamp, _)| *stamp == film.stamp)
     }
 
     /// Size and time of a picture or film when it was indexed.
     pub(crate) fn stamp(&self, id: &str) -> Option<Stamp> {
-        self.indexed.get(id).map(|file| file.stamp).or_else(|| self.films.get(id).map(|(stamp, _)| *stamp))
+        self.indexed.get(id).map(|file| file.stamp).or_else(|| self.containers.get(id).map(|(stamp, _)| *stamp))
     }
 
     /// Digest of a file, if the file has not changed since it was recorded.
@@ -216,18 +221,16 @@ impl IndexRecord {
 
     /// Takes over what a run has found out.
     pub(crate) fn take(&mut self, tally: &mut Tally) {
-        self.forget(tally.old_frames.iter().chain(&tally.conflicts));
+        self.forget(tally.old_parts.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
         self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.seen(now))));
         self.journal.unanswered.extend(tally.unanswered.drain().map(|(id, file)| (id, file.seen(now))));
-        let decoded = tally.films.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.frames))));
-        self.films.extend(decoded);
+        let decoded = tally.containers.iter().filter_map(|(id, film)| Some((id.clone(), (film.decoded?, film.parts))));
+        self.containers.extend(decoded);
         // The next run tries them again, whatever their stamps say.
         for failure in &tally.failures {
             self.update(&failure.id, |file| file.is_recent = true);
-            if let Some((film, _)) = frame_of(&failure.id) {
-                self.films.remove(film);
-            }
+            self.containers.remove(file_of(&failure.id));
         }
     }
 
@@ -235,8 +238,8 @@ impl IndexRecord {
     pub(crate) fn merge(&mut self, mut former: Self) -> std::io::Result<()> {
         former.indexed.retain(|id, _| !self.indexed.contains_key(id));
         self.set(former.indexed);
-        former.films.extend(self.films.drain());
-        self.films = former.films;
+        former.containers.extend(self.containers.drain());
+        self.containers = former.containers;
         self.journal.unanswered.append(&mut former.journal.unanswered);
         self.write(Vec::new())?;
         former.file.iter().chain(&former.journal.file).try_for_each(|file| replace(file, ""))
@@ -260,10 +263,8 @@ impl IndexRecord {
         for id in ids {
             self.indexed.remove(id);
             self.changed.insert(id.clone());
-            // Without one of its frames it is not complete.
-            if let Some((film, _)) = frame_of(id) {
-                self.films.remove(film);
-            }
+            // Without one of its parts it is not complete.
+            self.containers.remove(file_of(id));
         }
     }
 
@@ -288,7 +289,7 @@ impl IndexRecord {
         if let Some(folder) = self.folder.to_str().filter(|folder| !folder.contains('\n')) {
             text += &format!("{FOLDER}{folder}\n");
         }
-        for (id, (Stamp { bytes, modified }, frames)) in &self.films {
+        for (id, (Stamp { bytes, modified }, frames)) in &self.containers {
             text += &format!("{FILM}{bytes} {modified} {frames} {id}\n");
         }
         text.extend(self.indexed.iter().map(|(id, indexed)| indexed.print(id)));
@@ -319,7 +320,7 @@ fn parse(text: &str) -> Option<IndexRecord> {
         // Without this digest, the next run checks the lines that are left, and writes the record again.
         collection_digest: collection_digest.filter(|_| has_checksum(text)).unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
-        films: lines.lines().filter_map(film_line).collect(),
+        containers: lines.lines().filter_map(film_line).collect(),
         ..IndexRecord::default()
     })
 }

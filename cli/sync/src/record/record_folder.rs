@@ -9,7 +9,7 @@ use omma_client::proto::Collection;
 
 use super::index_record::{FOLDER, IndexRecord, PREFIX, has_checksum};
 use super::indexed_file::IndexedFile;
-use crate::ids::{frame_of, id_of};
+use crate::ids::{container_of, id_of};
 use crate::sources::picture_file::{Stamp, real_parent};
 use crate::sources::source::Source;
 
@@ -133,7 +133,7 @@ pub(crate) fn former_prefix(collection: &Collection, source: &Source, prefix: &s
 fn looks_moved_to(record: &IndexRecord, prefix: &str, folder: &Path) -> bool {
     let stamp = |id: &str| stamp_of(&folder.join(id.strip_prefix(prefix)?));
     let same = record.indexed.iter().filter(|(id, file)| stamp(id) == Some(file.stamp)).count();
-    same > 0 && same * 2 >= record.indexed.keys().filter(|id| frame_of(id).is_none()).count()
+    same > 0 && same * 2 >= record.indexed.keys().filter(|id| container_of(id).is_none()).count()
 }
 
 /// Gives the records of the folder `from`, which need not exist any more, to the folder `to`. Returns whether there

@@ -18,12 +18,13 @@ use super::plan::decide;
 use super::{RecordTrust, Settings, supplied};
 use crate::attributes::Attributes;
 use crate::ids::file_of;
+use crate::kind::may_have_pages;
 use crate::lookup::{LOOKUP_IMAGES, LOOKUPS, by_id, waits_for_first_picture};
 use crate::record::indexed_file::IndexedFile;
 use crate::sources::failure::{Failure, Unreadable};
 use crate::sources::left_out::LeftOutReason;
 use crate::sources::origin::Origin;
-use crate::sources::picture::{Limits, PictureError};
+use crate::sources::picture::{Limits, Picture, PictureError};
 use crate::sources::picture_file::{Inputs, PictureFile, nanos};
 use crate::tally::Tally;
 
@@ -54,15 +55,22 @@ pub(super) struct HashedFile {
     pub(super) file: PictureFile,
     pub(super) digest: blake3::Hash,
     pub(super) bytes: Option<Bytes>,
-    /// Attributes of the picture itself: the film and the time of a frame.
+    /// Attributes of a part: the film and the time of a frame, or what an archive has about a member.
     pub(super) own: Attributes,
-    /// For a frame: the attributes that all stored frames of its film have.
-    pub(super) of_film: Attributes,
+    /// For a part: the attributes that all stored parts of its container have.
+    pub(super) of_container: Attributes,
+    /// What its file knows, and `bytes` do not.
+    pub(super) of_file: Attributes,
 }
 
 impl HashedFile {
-    fn new(file: PictureFile, digest: blake3::Hash, bytes: Option<Bytes>) -> Self {
-        Self { file, digest, bytes, own: Attributes::new(), of_film: Attributes::new() }
+    fn unread(file: PictureFile, digest: blake3::Hash) -> Self {
+        let [own, of_container, of_file] = [const { Attributes::new() }; 3];
+        Self { file, digest, bytes: None, own, of_container, of_file }
+    }
+
+    pub(super) fn of(file: PictureFile, picture: Picture) -> Self {
+        Self { bytes: Some(picture.bytes), of_file: picture.of_file, ..Self::unread(file, picture.digest) }
     }
 
     fn indexed(&self) -> IndexedFile {
@@ -80,7 +88,8 @@ struct PendingLookup {
 
 impl Feed<'_> {
     pub(super) async fn run(&self, inputs: Inputs, sender: mpsc::Sender<NewImage>) -> Result<(), ClientError> {
-        let files = futures::stream::iter(inputs.files).map(|file| self.hash(file));
+        let files = futures::stream::iter(inputs.files)
+            .map(|file| async { Some(self.with_surroundings(self.hash(file).await?).await) });
         let files = match self.settings.origin {
             // Pictures do not wait for the slow server of another one.
             Origin::Web(_) => files.buffer_unordered(READERS).left_stream(),
@@ -88,7 +97,7 @@ impl Feed<'_> {
         };
         // The last pictures do not wait for a slow film.
         if self.send_all(files.map(Ok), &sender).await? {
-            self.send_all(self.frames(inputs.films), &sender).await?;
+            self.send_all(self.parts(inputs.containers), &sender).await?;
         }
         Ok(())
     }
@@ -140,7 +149,7 @@ impl Feed<'_> {
         let former: Vec<_> = batch.iter().map(find).collect();
         let old_ids: Vec<String> = former.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
         let digests: HashMap<_, _> = batch.iter().map(|hashed| (hashed.file.id.clone(), hashed.digest)).collect();
-        let vectors = self.settings.vectors.to_vec();
+        let vectors = self.settings.collection.vectors.clone();
         let asking = async move {
             let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
             for ids in old_ids.chunks(LOOKUP_IMAGES) {
@@ -176,7 +185,10 @@ impl Feed<'_> {
         let replace = self.replaces(id) || inherited.is_some();
         let has_any = replace || !hashed.own.is_empty() || self.settings.given.contains_key(file_of(id));
         let attributes = has_any.then(|| self.with_given(hashed, inherited.unwrap_or_default()));
+        let is_known =
+            |image: &Image| hashed.of_file.iter().all(|(name, value)| image.file_attributes.get(name) == Some(value));
         decide(hashed.digest.as_bytes(), image, attributes.as_ref(), replace)
+            .or_else(|| image.filter(|image| !is_known(image)).map(|image| image.attributes.clone()))
     }
 
     /// Adds a picture's own attributes, and those that the user gives it.
@@ -254,9 +266,10 @@ impl Feed<'_> {
         if !wanted.is_empty() {
             record.journal.note(&noted, replaced).await;
         }
-        let read = |(hashed, image): (HashedFile, NewImage)| async {
-            let whole = if hashed.bytes.is_some() { Some(hashed) } else { self.read(hashed.file, None).await };
-            Some((whole?, image))
+        let read = |(hashed, image): (HashedFile, NewImage)| async move {
+            let file_attributes = hashed.of_file.clone();
+            let whole = if hashed.bytes.is_some() { hashed } else { self.read(hashed.file, None).await? };
+            Some((whole, NewImage { file_attributes, ..image }))
         };
         let mut reading = futures::stream::iter(wanted).map(read).buffered(READERS);
         while let Some(read) = reading.next().await {
@@ -274,7 +287,8 @@ impl Feed<'_> {
         self.tally.lock().unanswered.insert(hashed.file.id.clone(), hashed.indexed());
         let picture = hashed.bytes.unwrap_or_default();
         let bytes = picture.len() as u64;
-        let image = NewImage { id: hashed.file.id, content: Some(Content::Picture(picture)), ..image };
+        let file_attributes = self.kept(hashed.of_file.into_iter().chain(image.file_attributes).collect());
+        let image = NewImage { id: hashed.file.id, content: Some(Content::Picture(picture)), file_attributes, ..image };
         let sent = sender.send(image).await.is_ok();
         self.tally.lock().bytes_sent += if sent { bytes } else { 0 };
         sent
@@ -290,7 +304,7 @@ impl Feed<'_> {
                 let before = record.indexed.get(&file.id).filter(|before| before.is_reliable()).cloned();
                 self.read(file, before).await
             }
-            (Some(_), RecordTrust::Stored) if !given.contains_key(&file.id) => {
+            (Some(_), RecordTrust::Stored) if !given.contains_key(&file.id) && file.sidecars.is_empty() => {
                 let mut tally = self.tally.lock();
                 if record.has_expired(&file.id) {
                     tally.expired.add(&file.id)
@@ -300,7 +314,7 @@ impl Feed<'_> {
                 self.progress.inc(1);
                 None
             }
-            (Some(digest), _) => Some(HashedFile::new(file, digest, None)),
+            (Some(digest), _) => Some(HashedFile::unread(file, digest)),
         }
     }
 
@@ -314,11 +328,12 @@ impl Feed<'_> {
                     tally.scaled.insert(file.id.clone());
                 }
                 file.stamp = stamp;
-                return Some(HashedFile::new(file, picture.digest, Some(picture.bytes)));
+                tally.page_counts.extend(may_have_pages(&file.name).then(|| (file.id.clone(), picture.pages)));
+                return Some(HashedFile::of(file, picture));
             }
             (Ok(None), Some(before)) => {
                 file.stamp = before.stamp;
-                return Some(HashedFile::new(file, before.digest, None));
+                return Some(HashedFile::unread(file, before.digest));
             }
             // Only said of what was read before.
             (Ok(None), None) => {}

@@ -37,7 +37,7 @@ impl Feed<'_> {
         }
         Ok(match self.former_attributes(hashed, former, stored) {
             Ok(None) if is_stored => Ok(None),
-            Ok(None) if !stored.contains_key(id) => Ok(Some(hashed.of_film.clone())),
+            Ok(None) if !stored.contains_key(id) => Ok(Some(hashed.of_container.clone())),
             Ok(None) => Ok(self.has_moved(hashed, stored).await?.then(Attributes::new)),
             found => found,
         })
@@ -56,7 +56,10 @@ impl Feed<'_> {
         }
         let replaced = self.settings.record.journal.replaced(&hashed.digest);
         let copies = replaced.iter().map(|(_, image)| image).chain(former.iter().filter_map(|id| stored.get(id)));
-        copies.filter(has_picture).flat_map(|image| supplied::embeddings(self.settings.vectors, image)).collect()
+        copies
+            .filter(has_picture)
+            .flat_map(|image| supplied::embeddings(&self.settings.collection.vectors, image))
+            .collect()
     }
 
     /// The attributes that a picture had under another id, if it had one.

@@ -2,8 +2,9 @@
 
 mod expiry;
 mod feed;
-mod feed_films;
+mod feed_containers;
 mod feed_renamed;
+mod feed_surroundings;
 mod near_duplicate;
 mod plan;
 mod supplied;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use indicatif::ProgressBar;
-use omma_client::proto::NamedVector;
+use omma_client::proto::Collection;
 use omma_client::{ClientError, IngestOptions, Ingested, Omma};
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
@@ -25,6 +26,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::attributes::AttributesById;
 use crate::changes::former_ids::FormerIds;
 use crate::ids::file_of;
+use crate::kind::may_have_pages;
 use crate::record::index_record::IndexRecord;
 use crate::sources::failure::Failure;
 use crate::sources::films::Ffmpeg;
@@ -45,8 +47,7 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings<'a> {
     pub(crate) given: &'a AttributesById,
-    /// The collection's vectors.
-    pub(crate) vectors: &'a [NamedVector],
+    pub(crate) collection: &'a Collection,
     /// Replace the attributes that images have, instead of adding to them.
     pub(crate) replace_attributes: bool,
     /// Have pictures encoded again that are stored already.
@@ -90,13 +91,15 @@ pub(crate) async fn index(
     let is_known = |file: &PictureFile| settings.record.indexed.contains_key(&file.id);
     let (known, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
     files.extend(known);
-    let inputs = Inputs { files, films: inputs.films };
+    // A first page is the file's own picture, and the others are its parts.
+    let paged = files.iter().filter(|file| may_have_pages(&file.name) && !matches!(settings.origin, Origin::Web(_)));
+    let inputs = Inputs { containers: paged.cloned().chain(inputs.containers).collect(), files };
     let tally = Mutex::new(Tally::default());
     let work = async {
         let first =
             feed::Feed { omma, collection, settings, limits: Limits::default(), again: None, tally: &tally, progress };
         pass(&first, inputs.clone()).await?;
-        let (Inputs { mut files, mut films }, mut limits) = (inputs, Limits::default());
+        let (Inputs { mut files, mut containers }, mut limits) = (inputs, Limits::default());
         // Pictures are scaled down if the server has lower limits than usual, and changed images are looked up again.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..REPEATS {
@@ -113,9 +116,9 @@ pub(crate) async fn index(
             let again: HashSet<String> = tally.lock().to_repeat.drain(..).map(|(id, _)| id).collect();
             let of_files: HashSet<&str> = again.iter().map(|id| file_of(id)).collect();
             files.retain(|file| again.contains(&file.id));
-            films.retain(|film| of_files.contains(film.id.as_str()));
+            containers.retain(|file| of_files.contains(file.id.as_str()));
             let feed = feed::Feed { again: Some(&again), limits, ..first };
-            pass(&feed, Inputs { files: files.clone(), films: films.clone() }).await?;
+            pass(&feed, Inputs { files: files.clone(), containers: containers.clone() }).await?;
         }
         Ok(())
     };
@@ -143,7 +146,7 @@ pub async fn store_pictures(
     let record = IndexRecord::default();
     let settings = Settings {
         given,
-        vectors: &[],
+        collection: &Collection::default(),
         replace_attributes: false,
         record: &record,
         reencode: false,
@@ -154,14 +157,14 @@ pub async fn store_pictures(
         former: &FormerIds::default(),
         ffmpeg: Ffmpeg::default(),
     };
-    let inputs = Inputs { files, films: Vec::new() };
+    let inputs = Inputs { files, containers: Vec::new() };
     let mut tally = index(omma, collection, inputs, &settings, progress, std::future::pending()).await;
     tally.fatal_error.take().map_or(Ok(tally), Err)
 }
 
 /// Sends all files and frames once.
 async fn pass(feed: &feed::Feed<'_>, inputs: Inputs) -> Result<(), ClientError> {
-    if inputs.files.is_empty() && inputs.films.is_empty() {
+    if inputs.files.is_empty() && inputs.containers.is_empty() {
         return Ok(());
     }
     let (sender, receiver) = mpsc::channel(QUEUE);

@@ -54,6 +54,7 @@ pub enum LeftOutReason {
     LinkedFolder,
     BrokenLink,
     LivePhoto,
+    InArchive,
     NoFfmpeg,
     NoFilms,
     JustChanged,
@@ -75,6 +76,9 @@ impl LeftOutReason {
             ),
             Self::BrokenLink => ("broken link", "broken links"),
             Self::LivePhoto => ("film of a live photo", "films of live photos"),
+            Self::InArchive => {
+                ("film or archive inside an archive (unpack it)", "films and archives inside archives (unpack them)")
+            }
             Self::NoFfmpeg => (
                 "film, which needs ffmpeg (install it and index again)",
                 "films, which need ffmpeg (install it and index again)",

@@ -6,6 +6,7 @@ use std::io::{Read, Result, Seek, SeekFrom};
 use std::path::Path;
 
 use super::picture_file::PictureFile;
+use crate::kind::extension;
 
 /// Largest such film, in bytes.
 const MOST_BYTES: u64 = 30 << 20;
@@ -14,11 +15,13 @@ const LONGEST: f64 = 6.0;
 /// Most parts of a file to look at.
 const PARTS: usize = 64;
 
-/// Whether a film that has the name of a photo belongs to it; also if its length cannot be read.
+/// Whether a film that has the name of a photo belongs to it; a `.mov` also if its length cannot be read.
 pub(crate) fn is_film_of_one(film: &PictureFile) -> bool {
-    film.name.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("mov"))
+    let extension = extension(&film.name);
+    // Google Takeout has the second form.
+    ["mov", "mp4"].contains(&extension.as_str())
         && film.stamp.bytes < MOST_BYTES
-        && seconds(&film.path).ok().flatten().is_none_or(|seconds| seconds <= LONGEST)
+        && seconds(&film.path).ok().flatten().map_or(extension == "mov", |seconds| seconds <= LONGEST)
 }
 
 /// Reads the length of a film. The file consists of parts, each with its size and its kind.

@@ -1,5 +1,7 @@
 //! Lists and reads pictures and films: of folders, buckets and web servers.
 
+mod archive;
+pub(crate) mod container;
 pub(crate) mod failure;
 pub(crate) mod films;
 pub(crate) mod left_out;
@@ -7,5 +9,6 @@ mod live_photo;
 pub(crate) mod origin;
 pub(crate) mod picture;
 pub(crate) mod picture_file;
+pub(crate) mod sidecars;
 pub(crate) mod source;
 pub(crate) mod web;

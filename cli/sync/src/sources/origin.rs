@@ -52,8 +52,8 @@ impl Origin {
         Ok(Some((decode(move || picture::from_bytes(bytes, &limits)).await?, stamp)))
     }
 
-    /// Copies a film of a bucket to the folder for temporary files: ffmpeg needs all of some films before it can begin.
-    /// `None`: the film is on this machine already. An error says why that failed.
+    /// Copies a container of a bucket to the folder for temporary files: the end of many is needed first.
+    /// `None`: it is on this machine already. An error says why that failed.
     pub(crate) async fn copy(&self, film: &PictureFile) -> Result<Option<TempPath>, String> {
         let Self::Bucket(store) = self else { return Ok(None) };
         let unwritten = |e: std::io::Error| format!("cannot be copied to {}: {e}", std::env::temp_dir().display());

@@ -10,11 +10,11 @@ use walkdir::{DirEntry, WalkDir};
 
 use super::failure::{Failure, Unreadable};
 use super::left_out::{Exclude, LeftOut, LeftOutReason};
-use super::live_photo;
-use crate::ids::{id_of, id_of_film, id_of_picture};
+use super::{live_photo, sidecars};
+use crate::ids::{id_of, id_of_archive, id_of_film, id_of_picture};
 use crate::kind::{self, Kind};
 
-/// A picture or film, as a listing shows it.
+/// A picture, film or archive, as a listing shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PictureFile {
     /// The id of its image.
@@ -25,6 +25,8 @@ pub struct PictureFile {
     pub name: PathBuf,
     /// Its size and time when it was listed.
     pub stamp: Stamp,
+    /// Paths of the files beside it that describe it.
+    pub sidecars: Vec<PathBuf>,
 }
 
 /// Size and time of a file. They show whether it has changed.
@@ -69,8 +71,8 @@ impl FileSelection {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Inputs {
     pub(crate) files: Vec<PictureFile>,
-    /// Films, which become a picture for each of their frames.
-    pub(crate) films: Vec<PictureFile>,
+    /// Films and archives, which become a picture for each of their parts.
+    pub(crate) containers: Vec<PictureFile>,
 }
 
 #[derive(Debug, Default)]
@@ -78,7 +80,7 @@ pub(crate) struct Listing {
     /// Ordered by id.
     pub(crate) files: Vec<PictureFile>,
     /// Ordered by id, too.
-    pub(crate) films: Vec<PictureFile>,
+    pub(crate) containers: Vec<PictureFile>,
     /// Files and folders that could not be read.
     pub(crate) failures: Vec<Failure>,
     pub(crate) unreadable: Vec<Unreadable>,
@@ -104,28 +106,39 @@ impl Listing {
     /// the same name. Its frames would all be like the photo.
     pub(crate) fn finish(mut self) -> Self {
         let name = |file: &PictureFile| file.name.with_extension("");
-        let photos: HashSet<_> = self.files.iter().filter(|_| !self.films.is_empty()).map(name).collect();
-        let live = self.films.extract_if(.., |film| photos.contains(&name(film)) && live_photo::is_film_of_one(film));
+        let photos: HashSet<_> = self.files.iter().filter(|_| !self.containers.is_empty()).map(name).collect();
+        let live =
+            self.containers.extract_if(.., |film| photos.contains(&name(film)) && live_photo::is_film_of_one(film));
         for film in live {
             self.left_out.add(LeftOutReason::LivePhoto, &film.name.to_string_lossy());
             self.others.push(film.id);
         }
         self.files.sort_by(|a, b| a.id.cmp(&b.id));
-        self.films.sort_by(|a, b| a.id.cmp(&b.id));
+        self.containers.sort_by(|a, b| a.id.cmp(&b.id));
         self
     }
 
     /// Adds a file where its kind belongs. `within_base`: the path that its id comes from.
     pub(crate) fn add(&mut self, kind: Kind, prefix: &str, within_base: &Path, mut file: PictureFile) {
-        file.id = if kind == Kind::Film { id_of_film(prefix, within_base) } else { id_of_picture(prefix, within_base) };
+        file.id = match kind {
+            Kind::Film => id_of_film(prefix, within_base),
+            Kind::Archive => id_of_archive(prefix, within_base),
+            _ => id_of_picture(prefix, within_base),
+        };
         if matches!(kind, Kind::Unreadable(_) | Kind::Other) {
             self.others.push(file.id.clone());
         }
         match kind {
             Kind::Picture => self.files.push(file),
-            Kind::Film => self.films.push(file),
+            Kind::Film | Kind::Archive => self.containers.push(file),
             Kind::Unreadable(format) => self.unreadable.push(Unreadable { id: file.id, format }),
             Kind::Other => self.left_out.add(LeftOutReason::NoPicture, &file.name.to_string_lossy()),
+        }
+    }
+
+    fn find_sidecars(&mut self, exists: impl Fn(&Path) -> bool) {
+        for file in self.files.iter_mut().chain(&mut self.containers) {
+            file.sidecars = sidecars::candidates(&file.path).into_iter().filter(|path| exists(path)).collect();
         }
     }
 
@@ -146,12 +159,17 @@ impl Listing {
 
     /// All files and films, as one list.
     pub(crate) fn all(&self) -> Vec<PictureFile> {
-        self.files.iter().chain(&self.films).cloned().collect()
+        self.files.iter().chain(&self.containers).cloned().collect()
     }
 
     pub(crate) fn inputs(&self) -> Inputs {
-        Inputs { files: self.files.clone(), films: self.films.clone() }
+        Inputs { files: self.files.clone(), containers: self.containers.clone() }
     }
+}
+
+/// Takes the films out of `containers`.
+pub(crate) fn take_films(containers: &mut Vec<PictureFile>) -> Vec<PictureFile> {
+    containers.extract_if(.., |file| !kind::is_archive(&file.name)).collect()
 }
 
 /// The pictures of a folder and its subfolders, ordered by id. Leaves out what cannot be read. Blocks.
@@ -177,6 +195,9 @@ pub(crate) fn list_selected(folder: &Path, selection: &FileSelection) -> Listing
         }
         Err(error) => walk.failed(folder.display().to_string(), Path::new(""), &error),
     }
+    if !walk.sidecars.is_empty() {
+        walk.listing.find_sidecars(|path| walk.sidecars.contains(path));
+    }
     walk.listing.empty_folders = walk.empty_folders();
     walk.listing.finish()
 }
@@ -196,6 +217,7 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
             Err(error) => walk.failed(path.display().to_string(), &name, &error),
         }
     }
+    walk.listing.find_sidecars(Path::is_file);
     walk.listing
 }
 
@@ -216,12 +238,22 @@ struct FolderWalk<'a> {
     folders: Vec<PathBuf>,
     /// Linked folders that are still to be read: path within the indexed folder, and real path.
     linked: VecDeque<(PathBuf, PathBuf)>,
+    /// Real paths of the files that may be sidecars.
+    sidecars: HashSet<PathBuf>,
 }
 
 impl<'a> FolderWalk<'a> {
     fn new(selection: &'a FileSelection) -> Self {
         let (walked, folders, linked) = (HashSet::new(), Vec::new(), VecDeque::new());
-        Self { selection, listing: Listing::default(), above: PathBuf::new(), walked, folders, linked }
+        Self {
+            selection,
+            listing: Listing::default(),
+            above: PathBuf::new(),
+            walked,
+            folders,
+            linked,
+            sidecars: HashSet::new(),
+        }
     }
 
     fn id(&self, relative: &Path) -> String {
@@ -264,7 +296,7 @@ impl<'a> FolderWalk<'a> {
     /// See [`Listing::empty_folders`]. Other files do not count: a mount point may have a `.DS_Store`, a note, or an
     /// empty `folder.jpg`.
     fn empty_folders(&self) -> Vec<String> {
-        let files = self.listing.files.iter().chain(&self.listing.films).filter(|file| file.stamp.bytes > 0);
+        let files = self.listing.files.iter().chain(&self.listing.containers).filter(|file| file.stamp.bytes > 0);
         let filled: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
         let is_empty = |folder: &&PathBuf| !folder.as_os_str().is_empty() && !filled.contains(folder.as_path());
         self.folders.iter().filter(is_empty).map(|folder| format!("{}/", self.id(folder))).collect()
@@ -317,7 +349,11 @@ impl<'a> FolderWalk<'a> {
 
     fn file(&mut self, relative: &Path, path: &Path, metadata: &Metadata) {
         let stamp = metadata.into();
-        let file = PictureFile { id: String::new(), path: path.into(), name: relative.into(), stamp };
+        let file =
+            PictureFile { id: String::new(), path: path.into(), name: relative.into(), stamp, sidecars: Vec::new() };
+        if sidecars::may_be_one(relative) {
+            self.sidecars.insert(path.to_owned());
+        }
         match kind::of_file(relative, path) {
             Ok(kind) => self.listing.add(kind, &self.selection.prefix, &self.above.join(relative), file),
             Err(error) => {

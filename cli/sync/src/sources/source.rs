@@ -119,7 +119,7 @@ impl Source {
                 let file = |url: &String| {
                     let name = without_password(url);
                     let id = id_of_url(&selection.prefix, &name);
-                    PictureFile { id, path: url.into(), name: name.into(), stamp: Stamp::default() }
+                    PictureFile { id, path: url.into(), name: name.into(), ..PictureFile::default() }
                 };
                 Listing { files: urls.iter().map(file).collect(), ..Listing::default() }.finish()
             }
@@ -134,7 +134,7 @@ impl Source {
             }
         };
         if selection.no_films {
-            let films = std::mem::take(&mut listing.films);
+            let films = super::picture_file::take_films(&mut listing.containers);
             listing.leave_out_films(films, LeftOutReason::NoFilms);
         }
         Ok(listing)
@@ -150,7 +150,13 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
     if let Some((path, why)) = excluded.next().or_else(|| Some((name, selection.exclude.reason(name, name, false)?))) {
         return listing.left_out.add(why, &path.to_string_lossy());
     }
-    let file = PictureFile { id: String::new(), path: format!("{bucket}/{text}").into(), name: name.into(), stamp };
+    let file = PictureFile {
+        id: String::new(),
+        path: format!("{bucket}/{text}").into(),
+        name: name.into(),
+        stamp,
+        ..PictureFile::default()
+    };
     if object.has_odd_key() {
         // `id_of` would give `a//b` the id of `a/b`.
         let id = id_of_url(&selection.prefix, text);
@@ -243,6 +249,6 @@ mod tests {
         let files: Vec<_> = listing.files.iter().map(|file| (file.id.as_str(), file.path.to_str().unwrap())).collect();
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);
         let counts = [LeftOutReason::Excluded, LeftOutReason::NoPicture].map(|why| listing.left_out.count(why));
-        assert_eq!((counts, listing.films.len(), listing.unreadable.len()), ([1, 1], 1, 1));
+        assert_eq!((counts, listing.containers.len(), listing.unreadable.len()), ([1, 1], 1, 1));
     }
 }

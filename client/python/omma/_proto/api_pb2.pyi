@@ -186,7 +186,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embedding", "thumbnail", "create_time", "etag", "embeddings", "needs_picture")
+    __slots__ = ("id", "attributes", "content_digest", "embedding", "thumbnail", "create_time", "etag", "embeddings", "needs_picture", "file_attributes")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -201,6 +201,13 @@ class Image(_message.Message):
         key: str
         value: Embedding
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Embedding, _Mapping]] = ...) -> None: ...
+    class FileAttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     CONTENT_DIGEST_FIELD_NUMBER: _ClassVar[int]
@@ -210,6 +217,7 @@ class Image(_message.Message):
     ETAG_FIELD_NUMBER: _ClassVar[int]
     EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     NEEDS_PICTURE_FIELD_NUMBER: _ClassVar[int]
+    FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
@@ -219,7 +227,8 @@ class Image(_message.Message):
     etag: str
     embeddings: _containers.MessageMap[str, Embedding]
     needs_picture: bool
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., needs_picture: bool = ...) -> None: ...
+    file_attributes: _containers.MessageMap[str, AttributeValue]
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., needs_picture: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
 
 class SessionToken(_message.Message):
     __slots__ = ("value",)
@@ -248,7 +257,7 @@ class GroupFailure(_message.Message):
     def __init__(self, group_id: _Optional[int] = ..., code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Filter(_message.Message):
-    __slots__ = ("equals", "is_in", "range", "exists", "all_of", "any_of", "negation", "text")
+    __slots__ = ("equals", "is_in", "range", "exists", "all_of", "any_of", "negation", "text", "within")
     EQUALS_FIELD_NUMBER: _ClassVar[int]
     IS_IN_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
@@ -257,6 +266,7 @@ class Filter(_message.Message):
     ANY_OF_FIELD_NUMBER: _ClassVar[int]
     NEGATION_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
+    WITHIN_FIELD_NUMBER: _ClassVar[int]
     equals: EqualsCondition
     is_in: InCondition
     range: RangeCondition
@@ -265,7 +275,8 @@ class Filter(_message.Message):
     any_of: FilterList
     negation: Filter
     text: str
-    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., is_in: _Optional[_Union[InCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., negation: _Optional[_Union[Filter, _Mapping]] = ..., text: _Optional[str] = ...) -> None: ...
+    within: WithinCondition
+    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., is_in: _Optional[_Union[InCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., negation: _Optional[_Union[Filter, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ...) -> None: ...
 
 class FilterList(_message.Message):
     __slots__ = ("filters",)
@@ -309,8 +320,20 @@ class ExistsCondition(_message.Message):
     attribute: str
     def __init__(self, attribute: _Optional[str] = ...) -> None: ...
 
+class WithinCondition(_message.Message):
+    __slots__ = ("attribute", "latitude", "longitude", "meters")
+    ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    LATITUDE_FIELD_NUMBER: _ClassVar[int]
+    LONGITUDE_FIELD_NUMBER: _ClassVar[int]
+    METERS_FIELD_NUMBER: _ClassVar[int]
+    attribute: str
+    latitude: float
+    longitude: float
+    meters: float
+    def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
+
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector", "keep_places")
     NAME_FIELD_NUMBER: _ClassVar[int]
     UID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -324,6 +347,7 @@ class Collection(_message.Message):
     THUMBNAIL_BYTES_FIELD_NUMBER: _ClassVar[int]
     VECTORS_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_VECTOR_FIELD_NUMBER: _ClassVar[int]
+    KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -337,7 +361,8 @@ class Collection(_message.Message):
     thumbnail_bytes: int
     vectors: _containers.RepeatedCompositeFieldContainer[NamedVector]
     default_vector: str
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ...) -> None: ...
+    keep_places: bool
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ...) -> None: ...
 
 class NamedVector(_message.Message):
     __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count")
@@ -378,7 +403,7 @@ class VectorSpace(_message.Message):
     def __init__(self, id: _Optional[str] = ..., dimension: _Optional[int] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("name", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "vectors")
+    __slots__ = ("name", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "vectors", "keep_places")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -387,6 +412,7 @@ class CreateCollectionRequest(_message.Message):
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     VECTORS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
     name: str
     vector_space: VectorSpace
     request_id: str
@@ -395,7 +421,8 @@ class CreateCollectionRequest(_message.Message):
     picture_url: str
     expiry_attribute: str
     vectors: _containers.RepeatedCompositeFieldContainer[NewVector]
-    def __init__(self, name: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., vectors: _Optional[_Iterable[_Union[NewVector, _Mapping]]] = ...) -> None: ...
+    keep_places: bool
+    def __init__(self, name: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., vectors: _Optional[_Iterable[_Union[NewVector, _Mapping]]] = ..., keep_places: bool = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -444,18 +471,20 @@ class DeleteCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("name", "expiry_attribute", "picture_url", "request_id", "default_vector")
+    __slots__ = ("name", "expiry_attribute", "picture_url", "request_id", "default_vector", "keep_places")
     NAME_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_VECTOR_FIELD_NUMBER: _ClassVar[int]
+    KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
     name: str
     expiry_attribute: str
     picture_url: str
     request_id: str
     default_vector: str
-    def __init__(self, name: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_vector: _Optional[str] = ...) -> None: ...
+    keep_places: bool
+    def __init__(self, name: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -558,7 +587,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend")
+    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend", "file_attributes")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -573,6 +602,13 @@ class NewImage(_message.Message):
         key: str
         value: Embedding
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Embedding, _Mapping]] = ...) -> None: ...
+    class FileAttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
@@ -582,6 +618,7 @@ class NewImage(_message.Message):
     IF_ABSENT_FIELD_NUMBER: _ClassVar[int]
     EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     AMEND_FIELD_NUMBER: _ClassVar[int]
+    FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     id: str
     picture: bytes
     embedding: Embedding
@@ -591,7 +628,8 @@ class NewImage(_message.Message):
     if_absent: bool
     embeddings: _containers.MessageMap[str, Embedding]
     amend: bool
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ...) -> None: ...
+    file_attributes: _containers.MessageMap[str, AttributeValue]
+    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
 
 class PutResult(_message.Message):
     __slots__ = ("id", "effect", "error")
@@ -933,8 +971,15 @@ class SearchResponse(_message.Message):
     def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., vectors: _Optional[_Iterable[str]] = ..., unseen_count: _Optional[int] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes")
     class AttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    class FileAttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -945,11 +990,13 @@ class Hit(_message.Message):
     SCORE_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     RELEVANCE_FIELD_NUMBER: _ClassVar[int]
+    FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
     relevance: float
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ...) -> None: ...
+    file_attributes: _containers.MessageMap[str, AttributeValue]
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
 
 class SearchTimings(_message.Message):
     __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge")

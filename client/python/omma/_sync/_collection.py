@@ -48,15 +48,20 @@ class Collection(CollectionModels):
         return CollectionInfo._from_proto(response.collection)
 
     def update(
-        self, *, expiry_attribute: str | None = None, picture_url: str | None = None, default_model: str | None = None
+        self,
+        *,
+        expiry_attribute: str | None = None,
+        picture_url: str | None = None,
+        default_model: str | None = None,
+        keep_places: bool = False,
     ) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
-        removes it. `default_model` is the one that searches use unless they name others.
+        removes it. `default_model` is the one that searches use unless they name others. `keep_places` cannot be undone.
         """
         request = pb.UpdateCollectionRequest(
             name=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url, default_vector=default_model
         )
-        request.request_id = new_request_id()
+        request.request_id, request.keep_places = new_request_id(), keep_places
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 

@@ -145,6 +145,7 @@ class Client:
         dimension: int | None = None,
         vector_space: str | None = None,
         thumbnails: bool = True,
+        keep_places: bool = False,
         picture_url: str = "",
         expiry_attribute: str = "",
         quantization: Quantization | None = None,
@@ -158,6 +159,7 @@ class Client:
         - `dimension`: for your own embeddings: their number of floats, 1 to 8192. Default: a collection for pictures.
         - `vector_space`: a name for the model of your own embeddings.
         - `thumbnails`: whether to keep a thumbnail of each picture, about 14 KB.
+        - `keep_places`: whether to keep where pictures were taken, for `where="place within 5 km of (48.14, 11.58)"`.
         - `picture_url`: where the original pictures are, such as `https://example.com/{id}`.
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on, and
           deleted soon after. Images without the attribute do not expire.
@@ -187,6 +189,7 @@ class Client:
                 vectors=[pb.NewVector(model=await provide(self._connection, model, None)) for model in models],
                 request_id=new_request_id(),
                 without_thumbnails=not thumbnails,
+                keep_places=keep_places,
                 picture_url=picture_url,
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use omma_common::error::{ApiError, Reason};
+use omma_common::file_attributes;
 use omma_common::ids::{FIRST_VECTOR, InvalidName};
 use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_VECTORS};
 use omma_common::vector;
@@ -48,6 +49,13 @@ pub(crate) fn image(
     attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
     list_strings(&format!("{path}.attributes"), &image.attributes, limits)?;
     name_lengths(&format!("{path}.attributes"), &image.attributes)?;
+    if let Some(name) = image.attributes.keys().find(|name| name.starts_with(file_attributes::RESERVED)) {
+        return Err(ApiError::field(format!("{path}.attributes"), format!("has the name {name:?}, which is Omma's")));
+    }
+    if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
+        return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));
+    }
+    of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
     bytes_at_most(&format!("{path}.if_match"), image.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     if image.if_absent && !image.if_match.is_empty() {
         return Err(ApiError::field(format!("{path}.if_absent"), "cannot be combined with if_match"));
@@ -151,6 +159,14 @@ pub(crate) fn attributes(
         attribute(value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
     }
     Ok(())
+}
+
+/// Checks the attributes of an image's file.
+pub(crate) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    attributes.iter().try_for_each(|(name, value)| {
+        let named = || format!("{field}[{:?}]", &name[..name.floor_char_boundary(MAX_ATTRIBUTE_NAME_BYTES)]);
+        file_attributes::check(name, value).map_err(|problem| ApiError::field(named(), problem))
+    })
 }
 
 /// Checks the number of strings in all lists of a new image. Images from a backup are exempt, because they may be older

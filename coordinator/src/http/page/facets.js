@@ -8,6 +8,9 @@ const FEW = 12;
 /** Most values per attribute that are loaded. Typing finds those that are not suggested. */
 const MANY = 500;
 
+/** The attributes of files that people choose by. */
+const OF_FILE = ['year', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
+
 const escaped = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
 const named = (name) => (/^(?!not$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
 
@@ -25,14 +28,16 @@ const withAlso = (filter, condition) => (filter ? `${/ or /i.test(filter) ? `(${
 /** The attributes of these pictures, each with its most frequent values, if these could be counted. */
 export async function facetsOf(collection, ids) {
   const found = await Promise.all(ids.map((id) => details(collection, id)));
-  const names = [...new Set(found.flatMap(Object.keys))].slice(0, 16);
+  const own = [...new Set(found.flatMap((one) => Object.keys(one.own)))].slice(0, 13);
+  const ofFile = OF_FILE.filter((name) => !own.includes(name) && found.some(({ all }) => name in all));
+  const names = [...own, ...ofFile].slice(0, 16);
   const counted = names.length ? await valuesOf(collection, names, MANY) : {};
   return names.map((name) => ({ name, ...counted[name] }));
 }
 
 /** The names of attributes in a filter: words that are neither quoted values nor keywords. */
 function namesIn(filter) {
-  const parts = filter.matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
+  const parts = filter.replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude').matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
   const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|between|exists|true|false)$/i.test(word) ? '' : word));
   return [...new Set(names.filter(Boolean))];
 }
@@ -44,7 +49,7 @@ export async function misspelt(collection, filter) {
   const wrong = names.filter((name) => !counted[name]?.values.length);
   if (!wrong.length) return '';
   const { images } = await list(collection, { page_size: 100 });
-  const there = [...new Set(images.flatMap(({ attributes }) => Object.keys(attributes)))].slice(0, 12);
+  const there = [...new Set(images.flatMap((image) => Object.keys({ ...image.attributes, ...image.file_attributes })))].slice(0, 12);
   return `No picture has an attribute ${inWords(wrong)}. ${there.length ? `There ${there.length === 1 ? 'is' : 'are'} ${inWords(there)}.` : 'The first 100 have no attributes.'}`;
 }
 
@@ -63,6 +68,7 @@ function choices({ name, values = [] }, word) {
   }
   const { value: first, image_count: most } = values[0] ?? {};
   if (values.length < 2 || (most === 1 && typeof first === 'string')) return [];
+  if (name === 'year' && typeof first === 'number') return values.toSorted((a, b) => b.value - a.value).slice(0, 3 * FEW).map(equal);
   if (typeof first === 'string' || (values.length <= FEW && !first.time)) {
     return values.slice(0, FEW).map(equal);
   }
@@ -77,7 +83,7 @@ export function showFacets(place, facets, field, { write, caption, captioned }) 
   const buttons = [];
   const press = () => buttons.forEach(([button, condition]) => button.setAttribute('aria-pressed', within(field.value, condition)));
   const row = (name, ...children) => el('div', { role: 'group', 'aria-label': name }, el('span', {}, name), ...children);
-  const offer = (word) => facets.map((facet) => [facet.name, choices(facet, word)]).filter(([, all]) => all.length).slice(0, 5);
+  const offer = (word) => facets.map((facet) => [facet.name, choices(facet, word)]).filter(([, all]) => all.length).slice(0, 7);
   const word = field.value.match(TYPED)?.[1].trim().toLowerCase();
   const fitting = word ? offer(word).sort(([, [one]], [, [other]]) => by(word)(one, other)) : [];
   const offered = fitting.length ? fitting : offer();

@@ -77,8 +77,8 @@ async function load(entries) {
   const found = await ask(entries[0].collection, entries.map(({ id }) => id));
   const byId = new Map(found.map((one) => [one.id, one]));
   for (const entry of entries) {
-    const { attributes = {}, thumbnail: small } = byId.get(entry.id) ?? {};
-    entry.tell(attributes);
+    const { attributes, file_attributes: ofFile, thumbnail: small } = byId.get(entry.id) ?? {};
+    entry.tell({ own: attributes ?? {}, all: { ...attributes, ...ofFile, ...attributes } });
     show(entry, small);
   }
 }
@@ -129,5 +129,5 @@ export function forgetWaiting() {
   waiting = [];
 }
 
-/** The attributes of a stored picture. */
+/** The attributes of a stored picture: its `own`, and `all` with those of its file. */
 export const details = (collection, id) => thumbnail(collection, id).attributes;

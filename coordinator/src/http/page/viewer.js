@@ -5,6 +5,15 @@ import { details, originalOf, thumbnail } from './thumbnails.js';
 
 const fact = (name, text) => el('div', {}, el('dt', {}, name), el('dd', {}, text));
 
+/** What a file knows, as people read it. */
+function told({ taken, camera, folder, year, format, width, height, bytes, page, pages, 'place.latitude': north, 'place.longitude': east, ...rest }) {
+  const size = bytes && (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
+  const file = [format, width && height && `${width} × ${height}`, size, pages && `page ${page} of ${pages}`].filter(Boolean).join(', ');
+  const place = north != null && east != null && `${north.toFixed(4)}, ${east.toFixed(4)}`;
+  const known = Object.entries({ taken, camera, folder, place, ...rest, file }).filter(([, value]) => value);
+  return known.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replace('_', ' '), readable(value)]);
+}
+
 export class Viewer {
   constructor(dialog, { close, step, act }) {
     Object.assign(this, { dialog, step, act, id: null });
@@ -68,9 +77,11 @@ export class Viewer {
   }
 
   async #tell(collection, id, facts) {
-    const found = await details(collection, id);
+    const { own, all } = await details(collection, id);
     if (this.id !== id) return;
-    for (const [name, value] of Object.entries(found)) facts.append(fact(name, readable(value)));
+    for (const [name, value] of Object.entries(own)) facts.append(fact(name, readable(value)));
+    const ofFile = Object.fromEntries(Object.entries(all).filter(([name]) => !(name in own)));
+    for (const [name, text] of told(ofFile)) facts.append(fact(name, text));
   }
 
   /** Replaces the thumbnail with the original once that is loaded. */

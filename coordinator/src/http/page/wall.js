@@ -217,7 +217,7 @@ export class Wall {
   /** Writes an attribute under a picture. */
   async #caption(tile, name) {
     tile.under = name;
-    const found = name ? await details(this.collection, tile.hit.id) : {};
+    const found = name ? (await details(this.collection, tile.hit.id)).all : {};
     if (tile.under === name) $('.under', tile).textContent = name in found ? readable(found[name]) : '';
   }
 
@@ -226,7 +226,7 @@ export class Wall {
     tile.classList.add('bare');
     const facts = el('span', { className: 'facts' });
     show.replaceChildren(el('b', {}, hit.id), facts);
-    const found = await details(this.collection, hit.id);
+    const found = (await details(this.collection, hit.id)).own;
     facts.textContent = Object.entries(found).map(([name, value]) => `${name}: ${readable(value)}`).join('\n');
   }
 

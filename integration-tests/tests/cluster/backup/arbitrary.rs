@@ -85,6 +85,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
         vectors: Vec::new(),
         quantization: if quantized { quantization } else { Quantization::Unspecified },
         without_thumbnails: without_thumbnails && n != 1,
+        keep_places: links,
         picture_url: if links { picture_url } else { String::new() },
         expiry_attribute: if expires { text(rng, 20) } else { String::new() },
     }

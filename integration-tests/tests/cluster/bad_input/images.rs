@@ -121,14 +121,14 @@ async fn a_bad_picture_fails_alone() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("bad-pictures", None).await?;
     let whole = jpeg(&draw(1, 300, 200), 85)?;
-    let avif = Bytes::from_static(b"\0\0\0\x1cftypavif\0\0\0\0avifmif1miafMA1B\0\0\0\0");
+    let photoshop = Bytes::from_static(b"8BPS\0\x01");
     let rows = [
         ("truncated JPEG", whole.slice(..whole.len() / 2), Reason::InvalidPicture),
         ("truncated PNG", png(&draw(2, 300, 200))?.slice(..2000), Reason::InvalidPicture),
         ("text", Bytes::from_static(b"this is no picture at all"), Reason::InvalidPicture),
         ("PNG that claims 50000 x 40000", lying_png(50_000, 40_000)?, Reason::PictureTooLarge),
         ("PNG that claims 300 x 300", lying_png(300, 300)?, Reason::InvalidPicture),
-        ("AVIF", avif, Reason::UnsupportedPicture),
+        ("Photoshop", photoshop, Reason::UnsupportedPicture),
     ];
     let bad_ids: Vec<_> = rows.iter().map(|row| format!("bad {}", row.0)).collect();
     for (i, (what, bytes, reason)) in rows.into_iter().enumerate() {

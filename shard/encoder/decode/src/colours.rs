@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use moxcms::{ColorProfile, DataColorSpace, Layout, Transform8BitExecutor, TransformOptions};
 
+use crate::hdr::{ToneMap, Transfer};
+
 /// Largest profile in bytes; those of printers are smaller.
 pub(super) const MAX_PROFILE_BYTES: usize = 4 << 20;
 /// A profile that changes no value by more than this is treated as sRGB, since the difference is invisible.
@@ -17,13 +19,33 @@ pub enum SrgbConversion {
     Rgb(Arc<Transform8BitExecutor>),
     /// The new value of each gray value.
     Gray(Box<[u8; 256]>),
+    /// From a high dynamic range.
+    Hdr(Box<ToneMap>),
 }
 
 impl SrgbConversion {
     /// The conversion by `profile`, for a picture that is `gray` or has colours. `None` if nothing would change, or if
     /// the profile is invalid or for another kind of picture: the values are then taken as sRGB, as most programs do.
     pub(super) fn of(profile: &[u8], gray: bool) -> Option<Self> {
-        let profile = parse(profile)?;
+        Self::of_parsed(parse(profile)?, gray)
+    }
+
+    /// As [`SrgbConversion::of`], by the numbers that ITU-T H.273 gives to primaries and transfer functions. Viewers take all
+    /// functions of an ordinary range for that of sRGB.
+    pub(super) fn of_codes(primaries: u8, transfer: u8) -> Option<Self> {
+        const BT_2020: u8 = 9;
+        const DISPLAY_P3: u8 = 12;
+        let hdr = |transfer| Some(Self::Hdr(Box::new(ToneMap::new(transfer, primaries == BT_2020))));
+        match (primaries, transfer) {
+            (_, 16) => hdr(Transfer::Pq),
+            (_, 18) => hdr(Transfer::Hlg),
+            (BT_2020, _) => Self::of_parsed(ColorProfile::new_bt2020(), false),
+            (DISPLAY_P3, _) => Self::of_parsed(ColorProfile::new_display_p3(), false),
+            _ => None,
+        }
+    }
+
+    fn of_parsed(profile: ColorProfile, gray: bool) -> Option<Self> {
         match profile.color_space {
             DataColorSpace::Rgb => {
                 let transform = to_srgb(&profile, Layout::Rgb)?;
@@ -45,6 +67,7 @@ impl SrgbConversion {
     pub fn apply(&self, pixels: &mut [u8]) {
         match self {
             Self::Gray(table) => pixels.iter_mut().for_each(|value| *value = table[usize::from(*value)]),
+            Self::Hdr(tones) => tones.apply(pixels),
             Self::Rgb(transform) => {
                 if let Some(converted) = apply_transform(transform, pixels, 1) {
                     pixels.copy_from_slice(&converted);

@@ -10,15 +10,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use image::error::{ImageError, LimitErrorKind};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, Limits, RgbImage, codecs};
-use omma_resize::read_reduced;
 
 use super::animation;
 use super::background::flatten_alpha;
 use super::colours::SrgbConversion;
-use super::decoders::heic::HeicDecoder;
-use super::decoders::{gif, heic, jpeg, png, raw, tiff, webp};
-use super::error::{DecodeError, damaged, unsupported};
+use super::decoders::{gif, png, raw, tiff, webp};
+use super::error::{DecodeError, Limit, damaged, short, unreadable, unsupported};
 use super::extent::Extent;
+use super::facts::{self, Facts};
 use super::format::{Format, detect_format};
 
 /// Memory that a decoder may need beside its pixels, in bytes: tables, rows, metadata.
@@ -32,10 +31,6 @@ pub const MAX_DECODE_BYTES_PER_PIXEL: u64 = 14;
 /// What is wrong with a truncated picture.
 pub(super) const TRUNCATED: &str = "it ends before its last pixels";
 
-/// Memory that a JPEG decoded at a reduced size needs per pixel of that size, in bytes: three planes, the same again
-/// where chroma is subsampled, the pixels, and a rotated copy.
-const REDUCED_BYTES_PER_PIXEL: u64 = 12;
-
 /// Longest side in pixels: the memory for a resize filter grows with it.
 pub(super) const MAX_SIDE: u32 = 1 << 17;
 
@@ -47,6 +42,8 @@ pub struct Picture {
     pub colours: Option<SrgbConversion>,
     /// Position of the picture in `pixels`, if it was decoded at a reduced size; `None` if it fills them.
     pub extent: Option<Extent>,
+    /// What the file knows.
+    pub facts: Facts,
 }
 
 /// What a caller allows and needs of a picture.
@@ -55,33 +52,48 @@ pub struct Decode<'a> {
     pub max_pixels: u64,
     /// Pixels needed on the shorter side. A JPEG with several times as many is decoded at a reduced size.
     pub needed: u32,
+    /// Which page of a TIFF or frame of a DICOM file, from 0. Other formats have only one.
+    pub page: u32,
     /// Reserves the memory that the picture needs, in bytes, before it is used. A second call replaces the first
     /// reservation.
     pub reserve: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
 }
 
 impl Decode<'_> {
-    /// Decodes `picture`, whose format is detected from its bytes. A panic in a decoder becomes an error; the panic
-    /// hook still sees it.
+    /// Decodes `picture`, whose format is detected from its bytes. A panic in a decoder becomes an error.
     ///
     /// # Errors
     /// If the picture is damaged, not supported or too large, or if `reserve` fails.
     pub fn run(mut self, picture: &[u8]) -> Result<Picture, DecodeError> {
         let format = detect_format(picture)?;
         // Nothing that the closure may leave half done is used after a panic.
-        catch_panic(|| self.decode(format, picture))
-            .unwrap_or_else(|| Err(damaged(format.name(), "its decoder failed")))
+        let decoded = catch_panic(|| self.decode(format, picture));
+        let decoded = decoded.unwrap_or_else(|| Err(unreadable(format.name(), "its decoder failed")))?;
+        let Decoded { pixels, orientation, colours, reduced, exif, facts } = decoded;
+        let extent = reduced.map(|(size, divisor)| Extent::new(size, divisor, orientation));
+        let pixels = upright(pixels, orientation);
+        let size = extent.map_or(pixels.dimensions(), |extent| extent.size);
+        // What is wrong with these must not cost the picture.
+        let mut found = catch_panic(|| facts::read(picture, format, size, exif.as_deref())).unwrap_or_default();
+        found.extend(facts);
+        Ok(Picture { pixels, colours, extent, facts: found })
     }
 
-    fn decode(&mut self, format: Format, picture: &[u8]) -> Result<Picture, DecodeError> {
+    fn decode(&mut self, format: Format, picture: &[u8]) -> Result<Decoded, DecodeError> {
         let reader = Cursor::new(picture);
         let error = |e| from_image(format, e);
         let mut animated = false;
-        let decoded = match format {
+        let mut decoded = match format {
             Format::Jpeg => self.jpeg(picture)?,
-            Format::Heic => self.heic(picture)?,
+            Format::Heic | Format::Avif => self.heif(format, picture)?,
+            Format::JpegXl => self.jxl(picture)?,
+            Format::Dicom => self.dicom(picture)?,
             Format::Raw => self.raw(picture)?,
-            Format::Tiff => self.tiff(picture)?,
+            Format::Tiff => {
+                let (page, count) =
+                    tiff::page(picture, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
+                Decoded { facts: facts::pages(self.page, count), ..self.tiff(&page)? }
+            }
             Format::Bmp => self.pixels(format, codecs::bmp::BmpDecoder::new(reader).map_err(error)?, 0)?,
             Format::Png => {
                 // Chunks behind the pixels are not inflated either: this limit only has to cover rows and small chunks.
@@ -121,64 +133,10 @@ impl Decode<'_> {
                 self.pixels(format, decoder, extra_bytes)?
             }
         };
-        let Decoded { mut pixels, orientation, colours, reduced } = decoded;
         if animated {
-            pixels = animation::representative_frame(pixels, format, picture);
+            decoded.pixels = animation::representative_frame(decoded.pixels, format, picture);
         }
-        let extent = reduced.map(|(size, divisor)| Extent::new(size, divisor, orientation));
-        Ok(Picture { pixels: upright(pixels, orientation), colours, extent })
-    }
-
-    fn jpeg(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let format = Format::Jpeg;
-        let markers = jpeg::Markers::of(picture);
-        let (whole, strict) = markers.end.terminated(picture).ok_or_else(|| damaged(format.name(), TRUNCATED))?;
-        let mut decoder = jpeg::JpegDecoder::new(&whole, strict).map_err(|e| from_image(format, e))?;
-        let extra_bytes = markers.extra_bytes(decoder.dimensions());
-        if !strict && let Some(decoded) = self.reduced_jpeg(&whole, &mut decoder, extra_bytes)? {
-            return Ok(decoded);
-        }
-        let extra_bytes = extra_bytes + decoder.extra_bytes();
-        self.pixels(format, decoder, extra_bytes).map_err(|error| match error {
-            DecodeError::Invalid(_) if strict => damaged(format.name(), TRUNCATED),
-            _ => error,
-        })
-    }
-
-    /// Decodes `jpeg` at a quarter or an eighth of its size, if that has enough pixels. Half the size would take as
-    /// long as the full size. `None` if it has not, or if the reduced decoder fails: the full decoder may succeed, or
-    /// else reports the error.
-    fn reduced_jpeg(
-        &mut self,
-        jpeg: &[u8],
-        decoder: &mut jpeg::JpegDecoder<'_>,
-        extra_bytes: u64,
-    ) -> Result<Option<Decoded>, DecodeError> {
-        let (width, height) = decoder.dimensions();
-        // A sixth more than needed keeps embeddings close enough to those of the full picture.
-        let min_side = self.needed.saturating_add(self.needed / 6);
-        let Some(divisor) = [8, 4].into_iter().find(|divisor| width.min(height) / divisor >= min_side) else {
-            return Ok(None);
-        };
-        self.check_size(Format::Jpeg, (width, height))?;
-        let pixels = area((width.div_ceil(divisor), height.div_ceil(divisor)));
-        (self.reserve)(extra_bytes + pixels * REDUCED_BYTES_PER_PIXEL)?;
-        let reduced = catch_panic(|| read_reduced(jpeg, divisor)).flatten();
-        Ok(reduced.and_then(|((reduced_width, reduced_height), rgb)| {
-            let pixels = RgbImage::from_raw(reduced_width, reduced_height, rgb)?;
-            let (orientation, colours) = orientation_and_colours(decoder);
-            Some(Decoded { pixels, orientation, colours, reduced: Some(((width, height), divisor)) })
-        }))
-    }
-
-    fn heic(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
-        let decoder = HeicDecoder::new(picture).map_err(|e| from_image(Format::Heic, heic::refusal(e)))?;
-        self.check_size(Format::Heic, decoder.dimensions())?;
-        if decoder.coded > self.max_pixels.saturating_mul(2) {
-            return Err(unsupported("a HEIC whose tiles are much larger than the picture"));
-        }
-        let extra_bytes = decoder.coded * heic::BYTES_PER_PIXEL;
-        self.pixels(Format::Heic, decoder, extra_bytes)
+        Ok(decoded)
     }
 
     fn raw(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
@@ -208,7 +166,7 @@ impl Decode<'_> {
     }
 
     /// Decodes the pixels, after the header. `extra_bytes`: memory that the decoder holds beside its output.
-    fn pixels(
+    pub(super) fn pixels(
         &mut self,
         format: Format,
         mut decoder: impl ImageDecoder,
@@ -228,17 +186,14 @@ impl Decode<'_> {
             limits.max_alloc = Some(extra_bytes);
         }
         decoder.set_limits(limits).map_err(error)?;
-        let (orientation, colours) = orientation_and_colours(&mut decoder);
+        let without_pixels = Decoded::header(&mut decoder);
         let image = DynamicImage::from_decoder(decoder).map_err(error)?;
-        let pixels = match image.has_alpha() && !has_unused_alpha(format, &image) {
-            true => flatten_alpha(&image.into_rgba8()),
-            false => image.into_rgb8(),
-        };
-        Ok(Decoded { pixels, orientation, colours, reduced: None })
+        let pixels = if has_unused_alpha(format, &image) { image.into_rgb8() } else { opaque(image) };
+        Ok(Decoded { pixels, ..without_pixels })
     }
 
     /// Checks the size in the header.
-    fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), DecodeError> {
+    pub(super) fn check_size(&self, format: Format, (width, height): (u32, u32)) -> Result<(), DecodeError> {
         let limit = self.max_pixels;
         let too_large = |message, name, limit| DecodeError::TooLarge { message, limit: Some((name, limit)) };
         match area((width, height)) {
@@ -248,13 +203,13 @@ impl Decode<'_> {
                     "the picture says that it has {width} x {height} pixels; the server has memory to decode {limit}: send \
                  it smaller, or raise its --max-picture-pixels (and --max-decode-memory-mib)"
                 ),
-                "max-picture-pixels",
+                Limit::Pixels,
                 limit,
             )),
             // No camera or scanner makes such pictures.
             _ if width.max(height) > MAX_SIDE => Err(too_large(
                 format!("the picture says that it is {width} x {height}; no side may be longer than {MAX_SIDE} pixels"),
-                "picture side",
+                Limit::Side,
                 u64::from(MAX_SIDE),
             )),
             _ => Ok(()),
@@ -263,11 +218,11 @@ impl Decode<'_> {
 }
 
 /// Runs `work`; `None` if it panics. What `work` was changing may then be in any state.
-pub(super) fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
+pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(work)).ok()
 }
 
-fn area((width, height): (u32, u32)) -> u64 {
+pub(super) fn area((width, height): (u32, u32)) -> u64 {
     u64::from(width) * u64::from(height)
 }
 
@@ -277,25 +232,53 @@ fn animation_bytes(animated: bool, canvas: (u32, u32)) -> u64 {
 }
 
 /// Output of a decoder, not yet upright.
-struct Decoded {
-    pixels: RgbImage,
-    orientation: Orientation,
-    colours: Option<SrgbConversion>,
+pub(super) struct Decoded {
+    pub(super) pixels: RgbImage,
+    pub(super) orientation: Orientation,
+    pub(super) colours: Option<SrgbConversion>,
     /// Size of the picture, and what its sides were divided by, if it was decoded at a reduced size.
-    reduced: Option<((u32, u32), u32)>,
+    pub(super) reduced: Option<((u32, u32), u32)>,
+    /// From its TIFF header on.
+    pub(super) exif: Option<Vec<u8>>,
+    /// What only this decoder knows.
+    pub(super) facts: Facts,
 }
 
-/// Orientation, and conversion to sRGB from the colour profile.
-fn orientation_and_colours(decoder: &mut impl ImageDecoder) -> (Orientation, Option<SrgbConversion>) {
-    // An invalid orientation is ignored.
-    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-    let gray = !decoder.color_type().has_color();
-    (orientation, decoder.icc_profile().ok().flatten().and_then(|profile| SrgbConversion::of(&profile, gray)))
+impl Decoded {
+    /// Pixels that are upright and in sRGB.
+    pub(super) fn of(pixels: RgbImage) -> Self {
+        let orientation = Orientation::NoTransforms;
+        Self { pixels, orientation, colours: None, reduced: None, exif: None, facts: Facts::new() }
+    }
+
+    /// All but the pixels, from the Exif data and the colour profile of a picture that is `gray` or has colours.
+    pub(super) fn described(exif: Option<Vec<u8>>, profile: Option<&[u8]>, gray: bool) -> Self {
+        // Some programs copy the prefix that JPEG has into other formats.
+        let exif = exif.map(|exif| exif.strip_prefix(b"Exif\0\0").unwrap_or(&exif).to_vec());
+        // An invalid orientation is ignored.
+        let orientation = exif.as_deref().and_then(Orientation::from_exif_chunk).unwrap_or(Orientation::NoTransforms);
+        let colours = profile.and_then(|profile| SrgbConversion::of(profile, gray));
+        Self { orientation, colours, exif, ..Self::of(RgbImage::default()) }
+    }
+
+    /// As [`Decoded::described`], from a decoder.
+    pub(super) fn header(decoder: &mut impl ImageDecoder) -> Self {
+        let (exif, profile) = (decoder.exif_metadata().ok().flatten(), decoder.icc_profile().ok().flatten());
+        let described = Self::described(exif, profile.as_deref(), !decoder.color_type().has_color());
+        // A TIFF has it among its own tags.
+        let own = decoder.orientation().ok().filter(|own| *own != Orientation::NoTransforms);
+        Self { orientation: own.unwrap_or(described.orientation), ..described }
+    }
+}
+
+/// Lays a picture on its background, if it has transparency.
+pub(super) fn opaque(image: DynamicImage) -> RgbImage {
+    if image.has_alpha() { flatten_alpha(&image.into_rgba8()) } else { image.into_rgb8() }
 }
 
 /// Whether the alpha channel is unused: many programs write BMPs with zeros there.
 fn has_unused_alpha(format: Format, image: &DynamicImage) -> bool {
-    format == Format::Bmp && image.as_bytes().iter().skip(3).step_by(4).all(|&alpha| alpha == 0)
+    format == Format::Bmp && image.has_alpha() && image.as_bytes().iter().skip(3).step_by(4).all(|&alpha| alpha == 0)
 }
 
 fn upright(pixels: RgbImage, orientation: Orientation) -> RgbImage {
@@ -304,11 +287,8 @@ fn upright(pixels: RgbImage, orientation: Orientation) -> RgbImage {
     upright.into_rgb8()
 }
 
-fn from_image(format: Format, error: ImageError) -> DecodeError {
+pub(super) fn from_image(format: Format, error: ImageError) -> DecodeError {
     let name = format.name();
-    // Shortened, as the message may quote the file.
-    let short =
-        |e: &dyn std::fmt::Display| -> String { e.to_string().chars().filter(|c| !c.is_control()).take(200).collect() };
     match error {
         ImageError::Limits(e) if matches!(e.kind(), LimitErrorKind::InsufficientMemory) => DecodeError::TooLarge {
             message: format!(

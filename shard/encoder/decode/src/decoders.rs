@@ -1,10 +1,44 @@
 //! What each format needs beside the libraries: checks of the sizes that a file declares, and decoders for its rarer kinds.
 
+pub(crate) mod dicom;
 pub(crate) mod gif;
-pub(crate) mod heic;
+pub(crate) mod heif;
 pub(crate) mod jpeg;
+pub(crate) mod jxl;
 pub(crate) mod png;
 pub(crate) mod raw;
 pub(crate) mod tiff;
 pub(crate) mod tiff_directory;
 pub(crate) mod webp;
+
+#[cfg(test)]
+mod tests {
+    use crate::decode::{Decode, catch_panic};
+
+    /// Red and nearly black above nearly white and blue, with an orientation that mirrors along the diagonal.
+    const SAMPLES: [(&str, &[u8]); 3] = [
+        ("JPEG XL", include_bytes!("decoders/samples/quarters.jxl")),
+        ("HEIC", include_bytes!("decoders/samples/quarters.heic")),
+        ("AVIF", include_bytes!("decoders/samples/quarters.avif")),
+    ];
+
+    #[test]
+    fn newer_formats_are_upright_and_have_their_whole_range() {
+        let decode = |file| Decode { max_pixels: 10_000, needed: 1, page: 0, reserve: &mut |_| Ok(()) }.run(file);
+        for (format, file) in SAMPLES {
+            if format != "JPEG XL" && !crate::load_libheif() {
+                return println!("SKIPPED: libheif is not installed");
+            }
+            let picture = decode(file).unwrap();
+            for (x, y, expected) in
+                [(8, 16, [250, 10, 10]), (24, 16, [245; 3]), (8, 48, [8; 3]), (24, 48, [10, 10, 250])]
+            {
+                let pixel = picture.pixels.get_pixel(x, y).0;
+                assert!(pixel.iter().zip(expected).all(|(a, b)| a.abs_diff(b) <= 4), "{format}: {pixel:?} at {x}, {y}");
+            }
+            let facts = &picture.facts;
+            assert!(facts["format"] == format && facts["camera"] == "Box" && facts["width"] == 32, "{facts:?}");
+            assert!(catch_panic(|| decode(&file[..file.len() / 2])).unwrap().is_err(), "{format}");
+        }
+    }
+}

@@ -3,9 +3,10 @@
 use std::fmt::Display;
 
 use image::error::{ImageError, ImageFormatHint, UnsupportedError, UnsupportedErrorKind};
+use serde::{Deserialize, Serialize};
 
 /// Why a picture was not decoded.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum DecodeError {
     /// The bytes are no picture, or a damaged one.
     #[error("{0}")]
@@ -18,12 +19,31 @@ pub enum DecodeError {
     TooLarge {
         /// What is too large, and what to do.
         message: String,
-        /// Name and value of the limit, if the picture exceeds a single one.
-        limit: Option<(&'static str, u64)>,
+        /// The limit and its value, if the picture exceeds a single one.
+        limit: Option<(Limit, u64)>,
     },
-    /// For [`Decode::reserve`](crate::Decode::reserve) to return: the caller stopped waiting for memory.
+    /// For [`Decode::reserve`](crate::Decode::reserve) to return: the caller wants no pixels.
     #[error("decoding was cancelled")]
     Cancelled,
+}
+
+/// A limit on the size of pictures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Limit {
+    /// [`Decode::max_pixels`](crate::Decode::max_pixels).
+    Pixels,
+    /// The pixels of one side.
+    Side,
+}
+
+/// A library's message, which may quote the file, made fit for one of ours.
+pub(super) fn short(message: impl Display) -> String {
+    message.to_string().chars().filter(|c| !c.is_control()).take(200).collect()
+}
+
+/// A decoder has refused a picture, and it is unknown whose fault that is.
+pub(super) fn unreadable(format: &str, reason: impl Display) -> DecodeError {
+    DecodeError::Unsupported(format!("the {format} picture cannot be read: {}", short(reason)))
 }
 
 /// The picture is truncated, contradictory or otherwise damaged.

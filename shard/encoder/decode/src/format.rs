@@ -17,6 +17,10 @@ pub(super) enum Format {
     Tiff,
     /// The format of phones.
     Heic,
+    Avif,
+    JpegXl,
+    /// The format of medicine.
+    Dicom,
     /// Sensor data of a camera; the JPEG inside is decoded.
     Raw,
 }
@@ -32,6 +36,9 @@ impl Format {
             Format::Bmp => "BMP",
             Format::Tiff => "TIFF",
             Format::Heic => "HEIC",
+            Format::Avif => "AVIF",
+            Format::JpegXl => "JPEG XL",
+            Format::Dicom => "DICOM",
             Format::Raw => "camera raw",
         }
     }
@@ -80,24 +87,26 @@ const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
     (b"farbfeld", Err("farbfeld"), Decoding),
     (b"#?RADIANCE", Err("Radiance HDR"), Decoding),
     (b"\x76\x2F\x31\x01", Err("OpenEXR"), Decoding),
-    (b"\xFF\x0A", Err("JPEG XL"), Decoding),
-    (b"\0\0\0\x0CJXL ", Err("JPEG XL"), Both),
+    (b"\xFF\x0A", Ok(Format::JpegXl), Decoding),
+    (b"\0\0\0\x0CJXL ", Ok(Format::JpegXl), Both),
     (b"\0\0\0\x0CjP  ", Err("JPEG 2000"), Both),
     (b"\xFF\x4F\xFF\x51", Err("JPEG 2000"), Both),
 ];
 
 /// Brands of the ISO base media format that hold pictures, the more specific ones first; most others are films.
 const BRANDS: &[(&[&[u8; 4]], Detected, Purpose)] = &[
-    (&[b"avif", b"avis"], Err("AVIF"), Both),
+    (&[b"avif", b"avis"], Ok(Format::Avif), Both),
     (&[b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx"], Ok(Format::Heic), Both),
-    (&[b"j2ki", b"miaf", b"mif1", b"msf1"], Err("HEIF"), Decoding),
-    // Sniffing sees only the major brand, and the compatible ones may say HEIC.
-    (&[b"heif", b"miaf", b"mif1", b"msf1"], Ok(Format::Heic), Sniffing),
+    // The container of both, whose decoder finds out what is inside.
+    (&[b"heif", b"miaf", b"mif1", b"mif2", b"msf1"], Ok(Format::Heic), Both),
     (&[CANON_RAW], Ok(Format::Raw), Sniffing),
 ];
 
 /// Major brand of Canon's CR3.
 const CANON_RAW: &[u8; 4] = b"crx ";
+
+/// Bytes at the start of a file that tell its format.
+pub const SNIFFED_BYTES: usize = 132;
 
 /// What the first bytes of a file say about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,11 +117,13 @@ pub enum Sniffed {
     Unsupported(&'static str),
 }
 
-/// Recognises a picture among files of any kind by `start`: its first 16 bytes or more. `None` if it is no known picture.
+/// Recognises a picture among files of any kind by `start`: its first [`SNIFFED_BYTES`] or more. `None` if it is no known picture.
 pub fn sniff(start: &[u8]) -> Option<Sniffed> {
     // Texts may begin with these two letters, too, but not with four zeros at byte 6.
     let is_bmp = start.starts_with(b"BM") && start.get(6..10) == Some(&[0; 4]);
-    let detected = if start.get(4..8) == Some(b"ftyp") {
+    let detected = if is_dicom(start) {
+        Ok(Format::Dicom)
+    } else if start.get(4..8) == Some(b"ftyp") {
         by_brand(start.get(8..12)?, Sniffing)?
     } else if is_bmp || is_webp(start) {
         return Some(Sniffed::Supported);
@@ -124,6 +135,10 @@ pub fn sniff(start: &[u8]) -> Option<Sniffed> {
 
 /// Returns the format of `picture`, or an error if it is unknown or not supported.
 pub(super) fn detect_format(picture: &[u8]) -> Result<Format, DecodeError> {
+    // Its first bytes may be those of any other format.
+    if is_dicom(picture) {
+        return Ok(Format::Dicom);
+    }
     if is_webp(picture) {
         return Ok(Format::WebP);
     }
@@ -131,8 +146,8 @@ pub(super) fn detect_format(picture: &[u8]) -> Result<Format, DecodeError> {
         return Ok(Format::Raw);
     }
     let signed = by_signature(picture, Decoding);
-    let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, BMP, TIFF and raw files \
-                   of cameras are accepted";
+    let unknown = "the bytes are not a picture of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
+                   TIFF, DICOM and raw files of cameras are accepted";
     let format = signed.or_else(|| branded(picture)).ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
 }
@@ -148,6 +163,10 @@ fn branded(picture: &[u8]) -> Option<Detected> {
 pub(super) fn has_raw_signature(picture: &[u8]) -> bool {
     by_signature(picture, Decoding) == Some(Ok(Format::Raw))
         || (picture.get(4..8) == Some(b"ftyp") && picture.get(8..12) == Some(CANON_RAW))
+}
+
+fn is_dicom(start: &[u8]) -> bool {
+    start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
 
 fn is_webp(start: &[u8]) -> bool {
@@ -175,9 +194,9 @@ mod tests {
         assert_eq!(detect_format(b"RIFF\x10\0\0\0WEBPVP8 "), Ok(Format::WebP));
         assert_eq!(detect_format(b"\xFF\xD8\xFF\xE0"), Ok(Format::Jpeg));
         let unsupported = |what: &str| Err(unsupported(what));
-        assert_eq!(detect_format(b"\0\0\0\x1Cftypavif\0\0\0\0"), unsupported("AVIF"));
+        assert_eq!(detect_format(b"\0\0\0\x1Cftypavif\0\0\0\0"), Ok(Format::Avif));
         assert_eq!(detect_format(b"\0\0\0\x18ftypmif1\0\0\0\0mif1heic\0\0"), Ok(Format::Heic));
-        assert_eq!(detect_format(b"\0\0\0\x10ftypmif1\0\0\0\0mif1heic\0\0"), unsupported("HEIF"));
+        assert_eq!(detect_format(&[&b"II*\0"[..], &[0; 124], b"DICM"].concat()), Ok(Format::Dicom));
         assert_eq!(detect_format(b"IIU\0\x18\0\0\0"), Ok(Format::Raw));
         assert_eq!(detect_format(b"<svg xmlns"), unsupported("SVG"));
         for bytes in [b"".as_slice(), b"\xFF", b"\xFF\xD8", b"RIFF\x10\0\0\0WAVE", b"<html>", b"\0\0\0\x1Cftypisom"] {
@@ -194,7 +213,7 @@ mod tests {
             (b"BM\x46\0\0\0\0\0\0\0\x36", supported),
             (b"\0\0\0\x18ftypmif1", supported),
             (b"\0\0\0\x18ftypcrx ", supported),
-            (b"\0\0\0\x18ftypavis", unsupported("AVIF")),
+            (b"\0\0\0\x18ftypavis", supported),
             (b"gimp xcf v011", unsupported("GIMP")),
             (b"\0\0\0\x18ftypisom\0\0\0\0heic", None),
             (b"\0\0\0\x18ftyp", None),

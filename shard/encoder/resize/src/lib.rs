@@ -7,9 +7,11 @@ use fast_image_resize::images::{Image, TypedImageRef};
 use fast_image_resize::pixels::U8x3;
 use fast_image_resize::{PixelType, ResizeOptions, Resizer as Inner};
 
+mod damaged;
 mod reader;
 mod reduced;
 
+pub use damaged::{DamagedJpeg, read_around_damage};
 pub use fast_image_resize::{FilterType, ResizeAlg as Algorithm};
 pub use reader::{JpegError, JpegReader};
 pub use reduced::read_reduced;

@@ -25,13 +25,13 @@ pub struct JpegReader<'a> {
 }
 
 impl<'a> JpegReader<'a> {
-    /// Reads the header of `jpeg`. Damaged pixels are an error if `strict`, else they become gray.
+    /// Reads the header of `jpeg`. Damaged pixels will be an error.
     ///
     /// # Errors
     /// If the header cannot be read.
-    pub fn new(jpeg: &'a [u8], strict: bool) -> Result<Self, JpegError> {
+    pub fn new(jpeg: &'a [u8]) -> Result<Self, JpegError> {
         let options =
-            DecoderOptions::default().set_strict_mode(strict).set_max_width(usize::MAX).set_max_height(usize::MAX);
+            DecoderOptions::default().set_strict_mode(true).set_max_width(usize::MAX).set_max_height(usize::MAX);
         let mut decoder = JpegDecoder::new_with_options(ZCursor::new(jpeg), options);
         decoder.decode_headers().map_err(refusal)?;
         let size = decoder.dimensions().and_then(|(w, h)| Some((u32::try_from(w).ok()?, u32::try_from(h).ok()?)));

@@ -4,7 +4,7 @@
 use libjpeg_turbo_rs::{ColorSpace, DecodeLimits, Decoder, PixelFormat, ScalingFactor};
 
 /// Most scans of a JPEG. Only files that are meant to keep decoders busy have more.
-const MAX_SCANS: usize = 100;
+pub(crate) const MAX_SCANS: usize = 100;
 
 /// Decodes `jpeg` with each side divided by `divisor`: 2, 4 or 8. Returns width and height, which are rounded up, and
 /// the pixels, row by row, three bytes each. `None` if it is damaged or of an unusual kind: supported are gray and

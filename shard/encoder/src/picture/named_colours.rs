@@ -65,6 +65,12 @@ const BLUR: f32 = 0.025;
 /// Least share of a colour in the points, and relative to the most common colour.
 const MIN_SHARE: (f32, f32) = (0.12, 0.5);
 
+/// Those of `names` that are basic terms, at most as many as there are.
+pub(crate) fn known(names: &[String]) -> Vec<&'static str> {
+    let terms = || NAMED.iter().flat_map(|(terms, _)| terms.iter().copied());
+    names.iter().filter_map(|name| terms().find(|term| term == name)).take(NAMED.len()).collect()
+}
+
 /// Names the colours in the middle of `picture`, the most common first: usually one, at most four. `profile` converts
 /// its pixels to sRGB.
 pub(crate) fn dominant(picture: &RgbImage, profile: Option<&SrgbConversion>) -> Vec<&'static str> {

@@ -8,6 +8,7 @@
 use image::RgbImage;
 use omma_decode::{Extent, Picture};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
+use serde::{Deserialize, Serialize};
 
 use super::single_colour;
 
@@ -24,7 +25,7 @@ const SHARPENING: f64 = 1.0 / 18.0;
 const MAX_INTERMEDIATE_PIXELS: u64 = 32_000_000;
 
 /// How pictures are resized.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Resize {
     /// Resizes the shorter side to this, and keeps the aspect ratio.
     ShortestEdge(u32),
@@ -38,7 +39,7 @@ pub(crate) enum Resize {
 }
 
 /// Pillow's resampling filters, with Pillow's numbers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub(crate) enum Filter {
     Nearest = 0,
@@ -50,7 +51,7 @@ pub(crate) enum Filter {
 }
 
 /// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical`].
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Preprocessing {
     /// First step.
     pub resize: Option<Resize>,
@@ -157,13 +158,18 @@ impl Preprocessing {
         }
     }
 
-    /// Returns the model's input for one picture: 3 × height × width numbers, in sRGB. `resizer` keeps its buffers
-    /// between calls.
+    /// Length of [`Preprocessing::pixels`].
+    pub(crate) fn bytes(&self) -> usize {
+        self.output().map_or(0, |(width, height)| 3 * width as usize * height as usize)
+    }
+
+    /// Returns the pixels that the model sees of a picture, three bytes each, in sRGB. `resizer` keeps its buffers between
+    /// calls.
     ///
     /// # Errors
     /// None for a picture with pixels and a configuration that has an [output](Preprocessing::output) size; the message
     /// is the resizer's.
-    pub(crate) fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
+    pub(crate) fn pixels(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
         let (width, height) = self.output().ok_or("the output size depends on the picture")?;
         let whole = picture.extent.map_or(picture.pixels.dimensions(), |extent| extent.size);
         let (resized_width, resized_height) = self.resized(whole.0, whole.1);
@@ -181,7 +187,12 @@ impl Preprocessing {
         }
         single_colour::darken(&mut part);
         resizer.keep_at_most(MAX_BUFFER_BYTES);
-        Ok(self.normalise(&part, x, y, (width as usize, height as usize)))
+        let mut padded = vec![0; self.bytes()];
+        let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
+        for (row, visible) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
+            row[3 * x.offset as usize..][..visible.len()].copy_from_slice(visible);
+        }
+        Ok(padded)
     }
 
     /// Resizes the visible part, first along x, then along y, as Pillow does it. The order matters, because a filter's
@@ -202,23 +213,14 @@ impl Preprocessing {
         resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
     }
 
-    /// Normalises the pixels `part` and places them by `x` and `y` in planes of the given size.
-    fn normalise(&self, part: &[u8], x: Axis, y: Axis, (width, height): (usize, usize)) -> Vec<f32> {
-        let mut out = vec![0f32; 3 * width * height];
-        for (channel, plane) in out.chunks_exact_mut(width * height).enumerate() {
+    /// Makes the model's input of [`Preprocessing::pixels`]: 3 × height × width numbers.
+    pub(crate) fn normalise(&self, pixels: &[u8]) -> Vec<f32> {
+        let mut out = Vec::with_capacity(pixels.len());
+        for channel in 0..3 {
             // The number of each of the 256 values.
             let number = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
             let table: [f32; 256] = std::array::from_fn(number);
-            if (x.visible as usize, y.visible as usize) != (width, height) {
-                plane.fill(table[0]);
-            }
-            let rows = plane.chunks_exact_mut(width).skip(y.offset as usize);
-            for (row, pixels) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
-                let row = &mut row[x.offset as usize..][..x.visible as usize];
-                for (number, pixel) in row.iter_mut().zip(pixels.chunks_exact(3)) {
-                    *number = table[usize::from(pixel[channel])];
-                }
-            }
+            out.extend(pixels.as_chunks::<3>().0.iter().map(|pixel| table[usize::from(pixel[channel])]));
         }
         out
     }
@@ -273,8 +275,14 @@ mod tests {
 
     use super::*;
 
+    impl Preprocessing {
+        fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
+            self.pixels(picture, resizer).map(|pixels| self.normalise(&pixels))
+        }
+    }
+
     fn whole(pixels: RgbImage) -> Picture {
-        Picture { pixels, colours: None, extent: None }
+        Picture { pixels, colours: None, facts: Default::default(), extent: None }
     }
 
     /// Compares a smooth picture with the means of its squares of 4 x 4 pixels.
@@ -288,8 +296,12 @@ mod tests {
             (values.iter().sum::<u32>() / values.len() as u32) as u8
         };
         let pixels = RgbImage::from_fn(101, 76, |x, y| Rgb([mean(x, y); 3]));
-        let part =
-            Picture { pixels, colours: None, extent: Some(Extent::new((402, 301), 4, Orientation::NoTransforms)) };
+        let part = Picture {
+            pixels,
+            colours: None,
+            facts: Default::default(),
+            extent: Some(Extent::new((402, 301), 4, Orientation::NoTransforms)),
+        };
         let p = plain(Some(Resize::ShortestEdge(64)), Some((56, 56)));
         let [part, all] = [&part, &whole(picture)].map(|picture| p.apply(picture, &mut Resizer::new()).unwrap());
         let difference = part.iter().zip(&all).map(|(a, b)| (a - b).abs()).fold(0.0, f32::max);

@@ -38,7 +38,7 @@ struct BudgetState {
 /// Reserved memory, released when dropped.
 pub(crate) struct Share<'a> {
     budget: &'a Budget,
-    bytes: u64,
+    pub(crate) bytes: u64,
     part: usize,
 }
 

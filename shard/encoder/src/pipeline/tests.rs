@@ -1,4 +1,5 @@
 use std::io::Cursor;
+use std::sync::mpsc;
 
 use image::{ImageFormat, RgbImage};
 use parking_lot::Mutex;
@@ -351,12 +352,12 @@ async fn a_query_that_would_wait_too_long_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn a_slow_picture_times_out_and_its_thread_is_replaced() {
+async fn a_slow_picture_times_out_and_its_decoder_is_replaced() {
     let config = EncoderConfig {
         max_picture_bytes: 1 << 30,
         max_picture_pixels: 100_000_000,
         decode_threads: 1,
-        decode_timeout: Duration::from_millis(1),
+        decode_timeout: Duration::from_millis(10),
         decode_memory: 1 << 30,
         ..config()
     };
@@ -368,7 +369,7 @@ async fn a_slow_picture_times_out_and_its_thread_is_replaced() {
     // More pictures than threads: each is answered long before its decode would end.
     for _ in 0..3 {
         let error = pipeline.encode(large.clone(), Flow::COMMON, soon()).await.unwrap_err();
-        assert!(error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.001 s"), "{error}");
+        assert!(error.reason == Reason::PictureTooLarge && error.message.contains("longer than 0.01 s"), "{error}");
     }
     // On a busy machine even a small picture may exceed the limit once in a while.
     let small = async { while pipeline.encode(picture(9), Flow::COMMON, soon()).await.is_err() {} };

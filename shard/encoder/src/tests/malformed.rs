@@ -36,8 +36,9 @@ pub(crate) fn fields(line: &str) -> Vec<String> {
 fn timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
     let once = || {
         let start = Instant::now();
-        let whole = Decode { max_pixels: DEFAULT_MAX_PICTURE_PIXELS, needed: u32::MAX, reserve: &mut |_| Ok(()) };
-        (crate::picture::decode(whole, bytes).map(|picture| picture.pixels), start.elapsed())
+        let whole =
+            Decode { max_pixels: DEFAULT_MAX_PICTURE_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
+        (whole.run(bytes).map(|picture| picture.pixels).map_err(crate::error::not_decoded), start.elapsed())
     };
     let first = once();
     if first.1 < LIMIT { first } else { once() }
@@ -74,8 +75,7 @@ fn every_file_gets_an_answer() {
         }
         let right = match &result {
             Ok(_) => pillow != "bomb",
-            // The one valid file of a format that is not supported.
-            Err(error) => !note.starts_with("VALID") || error.message.starts_with("AVIF "),
+            Err(error) => !note.starts_with("VALID") || error.message.contains("libheif: install it"),
         };
         if !right || took >= LIMIT {
             failures.push(format!("{path} ({note}): {:?} in {took:?}", result.as_ref().map(|i| i.dimensions())));

@@ -26,6 +26,7 @@ pub fn matches(filter: &Filter, attributes: &BTreeMap<String, AttributeValue>) -
             value.zip(Bounds::of(c)).is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
         }
         Some(Condition::Exists(c)) => attributes.contains_key(&c.attribute),
+        Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
         Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, attributes)),
         Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, attributes)),
         Some(Condition::Negation(part)) => !matches(part, attributes),

@@ -17,6 +17,7 @@ mod keys;
 mod matches;
 mod order;
 mod ordered;
+mod places;
 mod posting;
 mod selection;
 mod stored;
@@ -164,6 +165,7 @@ impl AttributeIndex {
             }
             Some(Condition::Range(c)) => field(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
             Some(Condition::Exists(c)) => field(&c.attribute).map(Field::present).unwrap_or_default(),
+            Some(Condition::Within(circle)) => places::rows(circle, field),
             Some(Condition::AllOf(list)) => {
                 let mut all = self.living.clone();
                 for part in &list.filters {

@@ -1,8 +1,10 @@
 //! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognised.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use omma_common::file_attributes;
 use omma_common::ids::{FIRST_VECTOR, VectorId};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
@@ -111,7 +113,11 @@ pub(super) fn add_sent<'a>(
     add(hasher, content_digest);
     hasher.update(&embeddings.clone().map(|embedding| embedding.len() as u64).sum::<u64>().to_le_bytes());
     embeddings.for_each(|embedding| _ = hasher.update(embedding));
-    // Two leaders may see slightly different colours, too.
+    // Two leaders may see slightly different colours, too, and read more or less of the file.
+    let mut attributes = Cow::Borrowed(attributes);
+    if attributes.contains_key(file_attributes::RESERVED) {
+        file_attributes::split(attributes.to_mut());
+    }
     let sent = attributes.iter().filter(|(name, _)| *name != COLOURS);
     add(hasher, &sent.clone().count().to_le_bytes());
     for (name, value) in sent {

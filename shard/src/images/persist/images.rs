@@ -1,5 +1,6 @@
 //! Reads whole images: records with their embeddings and thumbnails.
 
+use omma_common::file_attributes;
 use omma_common::ids::FIRST_VECTOR;
 use omma_common::vector;
 use omma_proto::internal::v1::{PutRecord, StoredCollection, StoredRecord};
@@ -76,13 +77,16 @@ impl Images {
         };
         let named = fields.names.iter().filter(|vector| vector.id != FIRST_VECTOR);
         let named = named.filter_map(|vector| Some(returned(vector.id)?.map(|found| (vector.name.clone(), found))));
+        let etag = etag::of(&stored, collection, &embeddings);
+        let mut attributes = without_colours(stored.attributes);
         Ok(Some(Image {
-            etag: etag::of(&stored, collection, &embeddings),
+            etag,
             needs_picture: may_need_picture && vectors().any(|(id, v)| !v.is_supplied && !embeddings.contains_key(id)),
             embedding: returned(FIRST_VECTOR).transpose()?,
             embeddings: named.collect::<Result<_, _>>()?,
             id: stored.id,
-            attributes: without_colours(stored.attributes),
+            file_attributes: file_attributes::split(&mut attributes),
+            attributes,
             content_digest: stored.content_digest.to_vec(),
             thumbnail: if fields.thumbnail { thumbnail(table, collection.uid, key)?.to_vec() } else { Vec::new() },
             create_time: create_time(stored.create_micros),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use omma_common::file_attributes::{Attributes, split};
 use omma_common::ids::VectorId;
 use omma_common::slot::slot_of;
 use omma_proto::v1::{AttributeValue, Image};
@@ -27,6 +28,8 @@ pub struct StoredPicture {
     pub thumbnail: Bytes,
     /// Value of the attribute [`COLOURS`]; `None` for images from before this attribute existed.
     pub colours: Option<AttributeValue>,
+    /// What its file knows.
+    pub file_attributes: Attributes,
 }
 
 impl ImageState {
@@ -63,6 +66,7 @@ impl ImageState {
             content_digest: whole.content_digest,
             embeddings: whole.embeddings,
             thumbnail: whole.thumbnail,
+            file_attributes: split(&mut whole.attributes),
             colours: whole.attributes.remove(COLOURS),
         }))
     }

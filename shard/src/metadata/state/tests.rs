@@ -109,6 +109,7 @@ fn an_update_changes_one_collection_once() {
             name: "a".into(),
             expiry_attribute: Some("end".into()),
             picture_url: None,
+            keep_places: false,
             default_vector: None,
         })
     };

@@ -1,6 +1,6 @@
 use super::*;
 use crate::sources::failure::Failure;
-use crate::tally::FilmOutcome;
+use crate::tally::ContainerOutcome;
 
 fn picture_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
     PictureFile { id: id.into(), stamp: Stamp { bytes, modified }, ..PictureFile::default() }
@@ -68,15 +68,21 @@ fn runs_that_overlap_keep_the_changes_of_both() {
 #[test]
 fn a_film_is_known_with_all_its_frames() {
     let film = picture_file("a.mp4", 5, 7);
-    let films = |frames| [("a.mp4".to_owned(), FilmOutcome { frames, decoded: Some(film.stamp) })].into();
+    let films = |frames| {
+        [(
+            "a.mp4".to_owned(),
+            ContainerOutcome { kind: crate::ContainerKind::Film, parts: frames, decoded: Some(film.stamp) },
+        )]
+        .into()
+    };
     let mut record = IndexRecord::default();
     let frames = vec![indexed("a.mp4#t=0.0", 7), indexed("a.mp4#t=2.0", 7)];
-    record.take(&mut Tally { indexed: frames, films: films(2), ..Tally::default() });
+    record.take(&mut Tally { indexed: frames, containers: films(2), ..Tally::default() });
     let mut record = parse(&record.print()).unwrap();
-    assert!(record.has_film(&film) && record.frames()["a.mp4"].len() == 2);
-    assert!(!record.has_film(&picture_file("a.mp4", 6, 7)));
-    record.take(&mut Tally { films: films(3), ..Tally::default() });
-    assert!(record.frames().is_empty(), "one was not sent any more");
+    assert!(record.has_container(&film) && record.parts()["a.mp4"].len() == 2);
+    assert!(!record.has_container(&picture_file("a.mp4", 6, 7)));
+    record.take(&mut Tally { containers: films(3), ..Tally::default() });
+    assert!(record.parts().is_empty(), "one was not sent any more");
     record.forget(["a.mp4#t=2.0".to_owned()].iter());
-    assert!(!record.has_film(&film));
+    assert!(!record.has_container(&film));
 }

@@ -1,6 +1,7 @@
 //! Uncompressed frames, as ffmpeg writes them: a header with the size (PPM), then three bytes for each pixel.
 
 use bytes::Bytes;
+use omma_decode::{ToneMap, Transfer};
 use omma_resize::{Pixels, jpeg};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 
@@ -17,6 +18,8 @@ pub(super) struct RawFrame {
     width: u32,
     height: u32,
     pixels: Vec<u8>,
+    /// That of a high dynamic range, whose primaries are those of BT.2020.
+    pub(super) transfer: Option<Transfer>,
 }
 
 /// Mean colours of 16 x 16 parts of a frame.
@@ -54,7 +57,7 @@ impl RawFrame {
         }
         let mut pixels = vec![0; bytes];
         match from.read_exact(&mut pixels).await {
-            Ok(_) => Ok(Some(Self { width, height, pixels })),
+            Ok(_) => Ok(Some(Self { width, height, pixels, transfer: None })),
             // The process has ended, and its exit status says why.
             Err(_) => Ok(None),
         }
@@ -74,7 +77,10 @@ impl RawFrame {
         FrameSignature(sums.map(|(sum, count)| sum.map(|sum| (sum / count.max(1)) as u8)))
     }
 
-    pub(super) fn jpeg(&self) -> Result<Bytes, String> {
+    pub(super) fn jpeg(mut self) -> Result<Bytes, String> {
+        if let Some(transfer) = self.transfer {
+            ToneMap::new(transfer, true).apply(&mut self.pixels);
+        }
         let pixels = Pixels { width: self.width, height: self.height, bytes: &self.pixels };
         jpeg(pixels, QUALITY).map(Bytes::from)
     }
@@ -94,8 +100,8 @@ mod tests {
         let mut from = all.as_slice();
         let mut signatures = Vec::new();
         while let Some(frame) = RawFrame::read(&mut from).await.unwrap() {
-            assert!(frame.jpeg().unwrap().starts_with(b"\xFF\xD8"));
             signatures.push(frame.signature());
+            assert!(frame.jpeg().unwrap().starts_with(b"\xFF\xD8"));
         }
         assert_eq!(signatures.len(), 3);
         assert!(signatures[0].is_like(&signatures[1]) && !signatures[0].is_like(&signatures[2]));

@@ -1,5 +1,6 @@
-//! What ffmpeg logs: the time of each chosen frame, and errors.
+//! What ffmpeg logs: the time of each chosen frame, the dynamic range, and errors.
 
+use omma_decode::Transfer;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::ChildStderr;
 use tokio::sync::mpsc;
@@ -11,8 +12,8 @@ const LINE: u64 = 64 << 10;
 /// Reads the log beside the frames: ffmpeg would wait for ever if nobody read it.
 #[derive(Debug)]
 pub(super) struct Messages {
-    /// Seconds of the next frames: at most those that ffmpeg holds.
-    pub(super) times: mpsc::UnboundedReceiver<f64>,
+    /// Seconds of the next frames, at most those that ffmpeg holds, and the transfer function if they have a high dynamic range.
+    pub(super) times: mpsc::UnboundedReceiver<(f64, Option<Transfer>)>,
     reading: Option<JoinHandle<Option<String>>>,
 }
 
@@ -21,12 +22,14 @@ impl Messages {
         let (sender, times) = mpsc::unbounded_channel();
         let reading = tokio::spawn(async move {
             let (mut log, mut line, mut first_error) = (BufReader::new(log), Vec::new(), None);
+            let mut range = None;
             while (&mut log).take(LINE).read_until(b'\n', &mut line).await.is_ok_and(|read| read > 0) {
                 let text = String::from_utf8_lossy(&line);
                 if let Some(time) = time(&text) {
                     // The receiver is gone if the film is no longer wanted.
-                    let _ = sender.send(time);
+                    let _ = sender.send((time, range.flatten()));
                 }
+                range = range.or_else(|| dynamic_range(&text));
                 first_error = first_error.or_else(|| error(&text));
                 line.clear();
             }
@@ -45,6 +48,15 @@ impl Messages {
 fn time(line: &str) -> Option<f64> {
     let (_, rest) = line.split_once("showinfo")?.1.split_once(" pts_time:")?;
     rest.split_whitespace().next()?.parse().ok()
+}
+
+/// If the line describes a stream of frames, as in `Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)`: its transfer
+/// function, if that has a high dynamic range.
+fn dynamic_range(line: &str) -> Option<Option<Transfer>> {
+    let (_, stream) =
+        line.split_once("Stream #0:")?.1.split_once(": Video: ").filter(|_| !line.contains("attached pic"))?;
+    let known = [("smpte2084", Transfer::Pq), ("arib-std-b67", Transfer::Hlg)];
+    Some(known.into_iter().find_map(|(name, transfer)| stream.contains(name).then_some(transfer)))
 }
 
 /// The text of an error, without the address of the part that reports it.

@@ -141,8 +141,10 @@ impl Film {
 
     /// The next frame and its second; `None` if the process has ended without an error.
     async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
-        if let Some(raw) = RawFrame::read(&mut self.frames).await? {
-            let second = self.messages.times.recv().await.ok_or("ffmpeg does not say when its frames are shown")?;
+        if let Some(mut raw) = RawFrame::read(&mut self.frames).await? {
+            let (second, transfer) =
+                self.messages.times.recv().await.ok_or("ffmpeg does not say when its frames are shown")?;
+            raw.transfer = transfer;
             return Ok(Some((raw, tenths(second))));
         }
         let ended = self.process.wait().await.map_err(|e| e.to_string())?;

@@ -22,7 +22,7 @@ fn pictures_are_found_by_name_or_content() {
     write("b.JPG", b"damaged, but it says that it is one");
     write("sub/a", b"\x89PNG\r\n\x1a\n0123");
     write("sub/notes.txt", b"text");
-    write("sub/IMG_1.AVIF", b"\0\0\0\x18ftypavif");
+    write("sub/IMG_1.PSD", b"8BPS");
     write(".hidden/c.jpg", b"");
     write("@eaDir/b.JPG/SYNOPHOTO_THUMB_M.jpg", b"");
     write("old/d.jpg", b"");
@@ -33,7 +33,7 @@ fn pictures_are_found_by_name_or_content() {
     assert_eq!(ids(&listing), ["p/b.JPG", "p/sub/a"]);
     assert_eq!(listing.files[1].name, Path::new("sub/a"));
     assert_eq!((listing.files[1].stamp.bytes, listing.files[1].stamp.modified > 0), (12, true));
-    assert_eq!(listing.unreadable, [Unreadable { id: "p/sub/IMG_1.AVIF".into(), format: "AVIF" }]);
+    assert_eq!(listing.unreadable, [Unreadable { id: "p/sub/IMG_1.PSD".into(), format: "Photoshop" }]);
     let counts =
         [LeftOutReason::NoPicture, LeftOutReason::Hidden, LeftOutReason::ServiceFolder, LeftOutReason::Excluded]
             .map(|why| listing.left_out.count(why));

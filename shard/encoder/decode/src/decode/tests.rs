@@ -5,7 +5,9 @@ use super::*;
 
 /// The pixels of `picture` at its full size.
 pub(crate) fn decode(picture: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeError> {
-    Decode { max_pixels, needed: u32::MAX, reserve: &mut |_| Ok(()) }.run(picture).map(|picture| picture.pixels)
+    Decode { max_pixels, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) }
+        .run(picture)
+        .map(|picture| picture.pixels)
 }
 
 const MAX_PIXELS: u64 = 10_000;
@@ -38,7 +40,7 @@ fn eight_bits_of_sixteen() {
 #[test]
 fn limits_are_checked_before_pixels_are_decoded() {
     let error = decode(&encoded(sample(101, 100), ImageFormat::Png), MAX_PIXELS).unwrap_err();
-    assert!(matches!(error, DecodeError::TooLarge { limit: Some(("max-picture-pixels", 10_000)), .. }), "{error:?}");
+    assert!(matches!(error, DecodeError::TooLarge { limit: Some((Limit::Pixels, 10_000)), .. }), "{error:?}");
 }
 
 #[test]
@@ -104,7 +106,7 @@ fn reserved_bytes(picture: &[u8]) -> Result<u64, String> {
         reserved_bytes.push(bytes);
         Err(DecodeError::Cancelled)
     };
-    let refused = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, reserve }.run(picture).err().unwrap();
+    let refused = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, page: 0, reserve }.run(picture).err().unwrap();
     match reserved_bytes[..] {
         [bytes] if refused == DecodeError::Cancelled => Ok(bytes),
         _ => Err(refused.to_string()),
@@ -235,7 +237,7 @@ fn rotated(jpeg: &[u8]) -> Vec<u8> {
 #[test]
 fn a_large_jpeg_is_decoded_at_a_reduced_size() {
     let read = |jpeg: &[u8], needed| {
-        let decode = Decode { max_pixels: 1_000_000, needed, reserve: &mut |_| Ok(()) };
+        let decode = Decode { max_pixels: 1_000_000, needed, page: 0, reserve: &mut |_| Ok(()) };
         decode.run(jpeg).map(|picture| picture.pixels).ok()
     };
     let soft = RgbImage::from_fn(1100, 900, |x, y| Rgb([(x / 5) as u8, (y / 4) as u8, 90]));
@@ -254,8 +256,8 @@ fn a_large_jpeg_is_decoded_at_a_reduced_size() {
         }
     }
     assert_eq!(read(&rotated(&jpeg), 190).map(|part| part.dimensions()), Some((225, 275)));
-    // Damaged JPEGs are not decoded at a reduced size: they give the same gray parts or an error.
+    // Half of it is lost, whatever the size.
     let damaged = [&jpeg[..jpeg.len() / 2], &[0xFF, 0xD9]].concat();
-    assert!(read(&damaged, 190) == read(&damaged, u32::MAX));
+    assert!(read(&damaged, 190).is_none() && read(&damaged, u32::MAX).is_none());
     assert!(read(&jpeg[..jpeg.len() / 2], 190).is_none());
 }

@@ -6,6 +6,8 @@
 mod bare;
 mod decoder;
 mod end_marker;
+mod read;
+mod restarts;
 
 pub use bare::strip_metadata;
 pub(crate) use decoder::JpegDecoder;
@@ -22,8 +24,7 @@ const MAX_UNIT_SIDE: u64 = 32;
 /// Properties of a JPEG, from its markers.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Markers {
-    /// Where the compressed data ends. The decoder is lenient and fills missing parts with gray, but a half-gray
-    /// picture has the wrong neighbours in a search.
+    /// Where the compressed data ends.
     pub end: End,
     /// Width and height, from the frame header.
     pub size: (u32, u32),
@@ -42,6 +43,11 @@ impl Markers {
             // The decoder reports what is wrong with it.
             None => Self { end: End::Marked, size: (0, 0), keeps_coefficients: true },
         }
+    }
+
+    /// Bytes before the data of the first scan; 0 if the header cannot be read.
+    pub(crate) fn header_bytes(jpeg: &[u8]) -> usize {
+        Header::of(jpeg).map_or(0, |(.., rest)| jpeg.len() - rest.len())
     }
 
     /// Memory that the decoder holds beside the pixels, in bytes.

@@ -37,8 +37,8 @@ fn has_sensor_data(directory: &Directory<'_>) -> bool {
 /// The photo in `picture`: its largest JPEG of at most `pixels`, and the orientation that the file declares.
 pub(crate) fn photo(picture: &[u8], pixels: u64) -> Option<(&[u8], Orientation)> {
     let directories = Tiff::of(picture).map(Tiff::directories).unwrap_or_default();
-    let orientation =
-        directories.first().and_then(|first| Orientation::from_exif(first.number(ORIENTATION)?.try_into().ok()?));
+    let first = directories.first().copied().or_else(|| canon_directory(picture, b"CMT1"));
+    let orientation = first.and_then(|first| Orientation::from_exif(first.number(ORIENTATION)?.try_into().ok()?));
     // Sensor data may itself be stored as JPEGs: tiles of the photo in unprocessed colours.
     let listed =
         directories.iter().filter(|d| !matches!(d.number(PHOTOMETRIC), Some(COLOUR_FILTER_ARRAY | LINEAR_RAW)));
@@ -47,6 +47,12 @@ pub(crate) fn photo(picture: &[u8], pixels: u64) -> Option<(&[u8], Orientation)>
         if has_tiles { None } else { largest(jpeg_starts(picture), pixels) }
     });
     Some((photo?, orientation.unwrap_or(Orientation::NoTransforms)))
+}
+
+/// The directory in a box of a CR3, each of which is a TIFF: `CMT1` has the first one, `CMT2` the Exif data, `CMT4` the place.
+pub(crate) fn canon_directory<'a>(picture: &'a [u8], kind: &[u8; 4]) -> Option<Directory<'a>> {
+    let at = memchr::memmem::find(&picture[..picture.len().min(MAX_HEADER_BYTES)], kind)?;
+    Tiff::of(&picture[at + kind.len()..])?.directories().first().copied()
 }
 
 /// Everything from a JPEG signature on.

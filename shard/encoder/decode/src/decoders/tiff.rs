@@ -12,8 +12,10 @@ use super::tiff_directory::{COMPRESSION, Tiff};
 use crate::decode::{MAX_SIDE, TRUNCATED};
 use crate::error::{DecodeError, damaged, unsupported};
 
+mod pages;
 mod samples;
 
+pub(crate) use pages::page;
 pub(crate) use samples::Samples;
 
 /// Most samples per pixel. At most four are used; the decoder decompresses and drops the others.

@@ -1,4 +1,4 @@
-//! Reads the directories of TIFFs, as far as camera raw files and unusual TIFFs need them. TIFF 6.0, section 2.
+//! Reads the directories of TIFFs, as far as Exif data, camera raw files and unusual TIFFs need them. TIFF 6.0, section 2.
 //!
 //! Offsets outside the file count as missing values.
 
@@ -102,6 +102,7 @@ impl<'a> Directory<'a> {
             1 | 2 | 6 | 7 => 1,
             3 | 8 => 2,
             4 | 9 | 13 => 4,
+            5 => 8,
             _ => return None,
         };
         let length = usize::try_from(self.file.long(at + 4)?).ok()?.checked_mul(size)?;
@@ -116,13 +117,32 @@ impl<'a> Directory<'a> {
         (0..values.len() / size).filter_map(move |n| match size {
             1 => values.get(n).copied().map(u32::from),
             2 => file.short(n * 2).map(u32::from),
-            _ => file.long(n * 4),
+            4 => file.long(n * 4),
+            _ => None,
         })
     }
 
     /// The first value of `tag`.
     pub(crate) fn number(&self, tag: u16) -> Option<u32> {
         self.numbers(tag).next()
+    }
+
+    /// The values of `tag` as they are stored.
+    pub(crate) fn bytes(&self, tag: u16) -> Option<&'a [u8]> {
+        self.values(tag).map(|(bytes, _)| bytes)
+    }
+
+    /// The fractions of `tag`; none if it is missing or has another type.
+    pub(crate) fn fractions(&self, tag: u16) -> impl Iterator<Item = f64> + use<'a> {
+        let values = self.values(tag).filter(|(_, size)| *size == 8).map_or(&[][..], |(values, _)| values);
+        let file = Tiff { bytes: values, ..self.file };
+        (0..values.len() / 8).filter_map(move |n| Some(f64::from(file.long(8 * n)?) / f64::from(file.long(8 * n + 4)?)))
+    }
+
+    /// The directory whose offset is the value of `tag`.
+    pub(crate) fn below(&self, tag: u16) -> Option<Self> {
+        let at = usize::try_from(self.number(tag)?).ok()?;
+        Some(Self { file: self.file, at, entries: self.file.short(at)?.into() })
     }
 
     /// The JPEGs that the directory lists and that are stored in one piece.
@@ -136,7 +156,7 @@ impl<'a> Directory<'a> {
             Some(6 | 7) if self.numbers(STRIPS).nth(1).is_none() => piece(STRIPS, STRIP_BYTES),
             _ => None,
         };
-        let panasonic = self.values(PANASONIC_JPEG).map(|(bytes, _)| bytes);
+        let panasonic = self.bytes(PANASONIC_JPEG);
         let all = [piece(JPEG, JPEG_BYTES), strip(), panasonic].into_iter().flatten();
         all.filter(|bytes| bytes.starts_with(b"\xFF\xD8\xFF"))
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use image::error::{DecodingError, ImageError};
-use image::metadata::Orientation;
 use image::{ColorType, ImageDecoder, ImageFormat, ImageResult};
 use moxcms::Transform8BitExecutor;
 use omma_resize::{JpegError, JpegReader};
@@ -19,9 +18,9 @@ pub(crate) struct JpegDecoder<'a> {
 }
 
 impl<'a> JpegDecoder<'a> {
-    /// Reads the header of `jpeg`. Damaged pixels are an error if `strict`, else they become gray.
-    pub(crate) fn new(jpeg: &'a [u8], strict: bool) -> ImageResult<Self> {
-        let reader = JpegReader::new(jpeg, strict).map_err(refusal)?;
+    /// Reads the header of `jpeg`.
+    pub(crate) fn new(jpeg: &'a [u8]) -> ImageResult<Self> {
+        let reader = JpegReader::new(jpeg).map_err(refusal)?;
         let cmyk = reader.cmyk_profile().and_then(|profile| colours::cmyk_to_srgb(&profile));
         Ok(Self { reader, cmyk })
     }
@@ -46,8 +45,8 @@ impl ImageDecoder for JpegDecoder<'_> {
         Ok(self.reader.profile())
     }
 
-    fn orientation(&mut self) -> ImageResult<Orientation> {
-        Ok(self.reader.exif().and_then(Orientation::from_exif_chunk).unwrap_or(Orientation::NoTransforms))
+    fn exif_metadata(&mut self) -> ImageResult<Option<Vec<u8>>> {
+        Ok(self.reader.exif().map(<[u8]>::to_vec))
     }
 
     fn read_image(self, into: &mut [u8]) -> ImageResult<()> {

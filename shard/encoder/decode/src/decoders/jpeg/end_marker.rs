@@ -28,7 +28,7 @@ pub(crate) enum End {
 }
 
 impl End {
-    /// Returns the JPEG with an end marker, and whether its decoder must be strict; `None` if scans are missing.
+    /// Returns the JPEG with an end marker, and whether that was added; `None` if scans are missing.
     pub(crate) fn terminated(self, jpeg: &[u8]) -> Option<(Cow<'_, [u8]>, bool)> {
         match self {
             Self::Marked => Some((Cow::Borrowed(jpeg), false)),

@@ -17,8 +17,8 @@ fn baseline() -> Vec<u8> {
 
 /// The pixels, if the JPEG is complete.
 fn pixels(jpeg: &[u8]) -> Option<Vec<u8>> {
-    let (whole, strict) = Markers::of(jpeg).end.terminated(jpeg)?;
-    let decoder = JpegDecoder::new(&whole, strict).ok()?;
+    let (whole, _) = Markers::of(jpeg).end.terminated(jpeg)?;
+    let decoder = JpegDecoder::new(&whole).ok()?;
     let mut pixels = vec![0; image::ImageDecoder::total_bytes(&decoder) as usize];
     image::ImageDecoder::read_image(decoder, &mut pixels).ok()?;
     Some(pixels)

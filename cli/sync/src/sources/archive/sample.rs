@@ -1,0 +1,144 @@
+//! Collects the neighbours in an archive that belong together, and hands on their pictures with what the others say.
+
+use std::io::{self, Read};
+use std::path::Path;
+
+use omma_client::attributes::{boolean, float, integer, string, strings};
+use omma_client::proto::AttributeValue;
+use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
+use serde_json::Value;
+
+use crate::attributes::Attributes;
+use crate::ids::id_of_member;
+use crate::kind::{self, Kind, extension};
+use crate::sources::container::{Emit, Item, Part};
+use crate::sources::failure::Failure;
+use crate::sources::left_out::LeftOutReason;
+use crate::sources::sidecars;
+
+/// Most bytes of a picture. A sample with more is handed on in parts.
+const MAX_PICTURE_BYTES: u64 = 256 << 20;
+const MAX_PICTURES: usize = 64;
+/// With these, a sample leaves room for the user's attributes, within what an image may have.
+const MAX_ATTRIBUTES: usize = 32;
+const MAX_TEXT_BYTES: usize = 1024;
+const MAX_LIST_STRINGS: usize = 64;
+const MAX_LIST_STRING_BYTES: usize = 256;
+
+pub(super) struct Sample<'a> {
+    archive: &'a str,
+    emit: Emit<'a>,
+    /// The path of its members, up to the first dot of their names.
+    key: String,
+    pictures: Vec<(String, Part)>,
+    own: Attributes,
+    /// The names of sidecars, and what they say.
+    sidecars: Vec<(String, Attributes)>,
+}
+
+impl<'a> Sample<'a> {
+    pub(super) fn new(archive: &'a str, emit: Emit<'a>) -> Self {
+        Self { archive, emit, key: String::new(), pictures: Vec::new(), own: Attributes::new(), sidecars: Vec::new() }
+    }
+
+    /// Reads a member, as far as it is needed. An error means that nobody wants more.
+    pub(super) fn add(&mut self, name: &str, content: impl Read) -> io::Result<()> {
+        let name = name.trim_start_matches("./").trim_start_matches('/');
+        if name.split('/').any(|part| part.starts_with('.') && part != ".." || part == "__MACOSX") {
+            return self.emit(Item::LeftOut(LeftOutReason::Hidden, id_of_member(self.archive, name)));
+        }
+        let start = name.rfind('/').map_or(0, |at| at + 1);
+        let key = &name[..name[start..].find('.').map_or(name.len(), |at| start + at)];
+        let held: u64 = self.pictures.iter().map(|(_, picture)| picture.bytes.len() as u64).sum();
+        if key != self.key || held > MAX_PICTURE_BYTES || self.pictures.len().max(self.sidecars.len()) >= MAX_PICTURES {
+            self.finish()?;
+            key.clone_into(&mut self.key);
+        }
+        let id = id_of_member(self.archive, name);
+        match self.read(name, &id, content) {
+            Ok(None) => Ok(()),
+            Ok(Some(why)) => self.emit(Item::LeftOut(why, id)),
+            Err(error) => self.emit(Item::Failed(Failure { id, reason: format!("cannot be read: {error}") })),
+        }
+    }
+
+    /// Returns why the member is left out, if it is.
+    fn read(&mut self, name: &str, id: &str, mut content: impl Read) -> io::Result<Option<LeftOutReason>> {
+        let (path, mut bytes) = (Path::new(name), Vec::new());
+        let extension = extension(path);
+        if ["json", "txt", "cls", "xmp"].contains(&extension.as_str()) {
+            content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes)?;
+            match sidecars::parse(path, &bytes) {
+                Some(of_file) => self.sidecars.push((name.to_owned(), of_file)),
+                None => self.describe(&extension, &String::from_utf8_lossy(&bytes)),
+            }
+            return Ok(None);
+        }
+        match kind::of_content(path, || Ok(&mut content), &mut bytes)? {
+            Kind::Picture => {}
+            Kind::Unreadable(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
+            Kind::Film | Kind::Archive => return Ok(Some(LeftOutReason::InArchive)),
+            Kind::Other => return Ok(Some(LeftOutReason::NoPicture)),
+        }
+        if content.take(MAX_PICTURE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_PICTURE_BYTES {
+            return Err(io::Error::other(format!("it has more than {} MiB", MAX_PICTURE_BYTES >> 20)));
+        }
+        self.pictures.push((name.to_owned(), Part { id: id.to_owned(), bytes: bytes.into(), ..Part::default() }));
+        Ok(None)
+    }
+
+    fn describe(&mut self, extension: &str, text: &str) {
+        let named: serde_json::Map<_, _> = match extension {
+            "txt" => [("caption".to_owned(), text.trim().into())].into_iter().collect(),
+            "cls" => [("class".to_owned(), text.trim().parse::<i64>().map_or(text.trim().into(), Value::from))]
+                .into_iter()
+                .collect(),
+            _ => serde_json::from_str(text).unwrap_or_default(),
+        };
+        let is_usable = |name: &str| {
+            (1..=MAX_ATTRIBUTE_NAME_BYTES).contains(&name.len())
+                && !name.contains(char::is_control)
+                && !name.starts_with("omma.")
+        };
+        let mut listed = 0;
+        for (name, value) in named.iter().filter(|(name, _)| is_usable(name)) {
+            if self.own.len() < MAX_ATTRIBUTES || extension != "json" {
+                self.own.extend(attribute(value, &mut listed).map(|value| (name.clone(), value)));
+            }
+        }
+    }
+
+    /// Hands on the pictures so far.
+    pub(super) fn finish(&mut self) -> io::Result<()> {
+        let (mut own, sidecars) = (std::mem::take(&mut self.own), std::mem::take(&mut self.sidecars));
+        own.insert("archive".to_owned(), string(self.archive));
+        for (name, picture) in std::mem::take(&mut self.pictures) {
+            let candidates = sidecars::candidates(Path::new(&name));
+            let its = sidecars.iter().filter(|(name, _)| candidates.iter().any(|path| path == Path::new(name)));
+            let of_file = its.flat_map(|(_, of_file)| of_file.clone()).collect();
+            self.emit(Item::Part(Part { own: own.clone(), of_file, ..picture }))?;
+        }
+        Ok(())
+    }
+
+    fn emit(&mut self, item: Item) -> io::Result<()> {
+        (self.emit)(item).map_err(io::Error::other)
+    }
+}
+
+/// Long texts and lists are cut. Nulls, objects and other lists are no attributes. `listed` counts the strings of lists.
+fn attribute(value: &Value, listed: &mut usize) -> Option<AttributeValue> {
+    let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
+    match value {
+        Value::String(text) => Some(string(cut(text, MAX_TEXT_BYTES))),
+        Value::Bool(value) => Some(boolean(*value)),
+        Value::Number(number) => number.as_i64().map(integer).or_else(|| number.as_f64().map(float)),
+        Value::Array(all) if all.iter().all(Value::is_string) => {
+            let texts = all.iter().filter_map(Value::as_str).take(MAX_LIST_STRINGS - *listed);
+            let texts: Vec<_> = texts.map(|text| cut(text, MAX_LIST_STRING_BYTES)).collect();
+            *listed += texts.len();
+            Some(strings(texts))
+        }
+        _ => None,
+    }
+}

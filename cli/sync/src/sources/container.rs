@@ -1,0 +1,122 @@
+//! Files with several pictures, which are read one after the other: films, archives, and files with pages.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use omma_client::attributes::{float, integer, string};
+use omma_common::file_attributes::from_json;
+use omma_decode::{MAX_PAGES, Renderer};
+use tokio::sync::mpsc;
+
+use super::archive;
+use super::failure::Failure;
+use super::films::{Ffmpeg, Film};
+use super::left_out::LeftOutReason;
+use super::picture::Limits;
+use super::picture_file::PictureFile;
+use crate::attributes::Attributes;
+use crate::ids::{frame_of, id_of_frame, id_of_page};
+use crate::kind::{self, Kind, extension};
+
+/// What the parts of a file are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ContainerKind {
+    /// Frames.
+    Film,
+    /// The pictures among its members.
+    Archive,
+    /// The pages of a TIFF or the frames of a DICOM file, from the second on.
+    Pages,
+}
+
+impl ContainerKind {
+    pub(crate) fn of(file: &PictureFile) -> Self {
+        match kind::of_name(&file.name) {
+            Kind::Archive => Self::Archive,
+            kind if kind == Kind::Film || extension(&file.name) == "ts" => Self::Film,
+            _ => Self::Pages,
+        }
+    }
+}
+
+/// One picture of a container.
+#[derive(Debug, Default)]
+pub(crate) struct Part {
+    pub(crate) id: String,
+    pub(crate) bytes: Bytes,
+    /// Its ordinary attributes.
+    pub(crate) own: Attributes,
+    /// What its file knows, and `bytes` do not.
+    pub(crate) of_file: Attributes,
+}
+
+#[derive(Debug)]
+pub(crate) enum Item {
+    Part(Part),
+    Failed(Failure),
+    /// With its id.
+    LeftOut(LeftOutReason, String),
+}
+
+/// Hands on an item. An error means that nobody wants more.
+pub(super) type Emit<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
+
+/// A container that is being read. That ends when this is dropped.
+pub(crate) enum Container {
+    Film(Box<Film>, PictureFile),
+    /// A thread reads it, one item ahead. `None` marks its end.
+    Other(mpsc::Receiver<Result<Option<Item>, String>>),
+}
+
+impl Container {
+    /// `path` has the bytes of `file`.
+    pub(crate) fn open(file: &PictureFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
+        let read = match ContainerKind::of(file) {
+            ContainerKind::Film => return Ok(Self::Film(Box::new(ffmpeg.open(path)?), file.clone())),
+            ContainerKind::Archive => archive::read,
+            ContainerKind::Pages => read_pages,
+        };
+        let ((sender, receiver), file, path) = (mpsc::channel(1), file.clone(), path.to_owned());
+        tokio::task::spawn_blocking(move || {
+            let ended = read(&file, &path, &mut |item| sender.blocking_send(Ok(Some(item))).map_err(|e| e.to_string()));
+            let _ = sender.blocking_send(ended.map(|()| None));
+        });
+        Ok(Self::Other(receiver))
+    }
+
+    /// `None` at the end. An error says why the rest cannot be read.
+    pub(crate) async fn next(&mut self) -> Result<Option<Item>, String> {
+        match self {
+            // Without the mark, the missing parts would count as deleted.
+            Self::Other(items) => items.recv().await.unwrap_or_else(|| Err("cannot be read to its end".to_owned())),
+            Self::Film(film, file) => Ok(film.next().await?.map(|frame| {
+                let id = id_of_frame(&file.id, frame.second);
+                let (format, bytes) = (string(extension(&file.name).to_uppercase()), integer(file.stamp.bytes as i64));
+                let of_file = [("format".to_owned(), format), ("bytes".to_owned(), bytes)].into();
+                Item::Part(Part { own: frame_attributes(&id), id, bytes: frame.jpeg, of_file })
+            })),
+        }
+    }
+}
+
+/// The attributes of the frame with this id; none for other parts.
+pub(crate) fn frame_attributes(id: &str) -> Attributes {
+    let both = |(film, second)| [("film".to_owned(), string(film)), ("second".to_owned(), float(second))].into();
+    frame_of(id).map(both).unwrap_or_default()
+}
+
+fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
+    let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
+    let (mut renderer, limits) = (Renderer::default(), Limits::default().into());
+    let (_, pages) = renderer.inspect(&bytes, limits);
+    for page in 1..pages.min(MAX_PAGES) {
+        let id = id_of_page(&file.id, page + 1);
+        emit(match renderer.render(&bytes, true, page, limits) {
+            Ok(read) => {
+                Item::Part(Part { id, bytes: read.jpeg.into(), of_file: from_json(&read.facts), ..Part::default() })
+            }
+            Err(reason) => Item::Failed(Failure { id, reason }),
+        })?;
+    }
+    if pages > MAX_PAGES { Err(format!("has more than {MAX_PAGES} pages; the others are left out")) } else { Ok(()) }
+}

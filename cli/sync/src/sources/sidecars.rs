@@ -1,0 +1,106 @@
+//! Finds and reads the files that describe a picture beside it: XMP, and the JSON of Google Takeout.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use omma_common::file_attributes::from_json;
+use omma_decode::{Facts, read_xmp};
+use serde_json::Value;
+
+use crate::attributes::Attributes;
+use crate::kind::extension;
+
+/// Most bytes that are read of a sidecar.
+pub(super) const MAX_BYTES: u64 = 1 << 20;
+/// Takeout cuts names to so many characters, before the number of a copy and the extension.
+const TAKEOUT_CHARACTERS: usize = 46;
+
+pub(super) fn may_be_one(name: &Path) -> bool {
+    ["xmp", "json"].contains(&extension(name).as_str())
+}
+
+/// The paths that the sidecars of a picture may have. Later ones win.
+pub(super) fn candidates(picture: &Path) -> Vec<PathBuf> {
+    let name = picture.file_name().unwrap_or_default().to_string_lossy();
+    let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
+    // The sidecar of "a(1).jpg" is "a.jpg(1).json", and an edited picture shares that of its original.
+    let (original, number) = stem.split_at(stem.rfind('(').filter(|_| stem.ends_with(')')).unwrap_or(stem.len()));
+    let originals = [(original.trim_end_matches("-edited"), number), (stem, "")];
+    let takeout = originals.into_iter().flat_map(|(original, number)| {
+        ["", ".supplemental-metadata"].map(|suffix| {
+            let start: String = format!("{original}{extension}{suffix}").chars().take(TAKEOUT_CHARACTERS).collect();
+            format!("{start}{number}.json")
+        })
+    });
+    let mut names: Vec<_> = takeout.collect();
+    if names[..2] == names[2..] {
+        names.truncate(2);
+    }
+    names.extend([stem, &name].into_iter().flat_map(|start| [format!("{start}.XMP"), format!("{start}.xmp")]));
+    names.into_iter().map(|name| picture.with_file_name(name)).collect()
+}
+
+/// What the sidecars say. One that cannot be read says nothing. Blocks.
+pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
+    let read = |path: &PathBuf| {
+        let mut bytes = Vec::new();
+        std::fs::File::open(path).ok()?.take(MAX_BYTES).read_to_end(&mut bytes).ok()?;
+        parse(path, &bytes)
+    };
+    paths.iter().filter_map(read).flatten().collect()
+}
+
+/// `None` if it is no sidecar.
+pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
+    match extension(name).as_str() {
+        "xmp" => Some(from_json(&read_xmp(bytes))),
+        "json" => takeout(&serde_json::from_slice(bytes).ok()?).map(|facts| from_json(&facts)),
+        _ => None,
+    }
+}
+
+fn takeout(json: &Value) -> Option<Facts> {
+    let seconds = &json.get("photoTakenTime")?["timestamp"];
+    let seconds = seconds.as_i64().or_else(|| seconds.as_str()?.parse().ok()).filter(|seconds| *seconds != 0);
+    let mut facts = Facts::from_iter([("taken".to_owned(), seconds.into())]);
+    // Zeros stand for an unknown place.
+    let places = ["geoData", "geoDataExif"].map(|name| ["latitude", "longitude"].map(|part| json[name][part].as_f64()));
+    if let Some([north, east]) = places.into_iter().find(|place| place.iter().flatten().any(|degrees| *degrees != 0.0))
+    {
+        facts.extend([("place.latitude".to_owned(), north.into()), ("place.longitude".to_owned(), east.into())]);
+    }
+    Some(facts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sidecars_are_found_under_the_names_that_programs_give_them() {
+        for (picture, sidecar) in [
+            ("a.CR3", "a.xmp"),
+            ("a.jpg", "a.jpg.xmp"),
+            ("a.jpg", "a.jpg.json"),
+            ("a(1).jpg", "a.jpg.supplemental-metadata(1).json"),
+            ("a (1).jpg", "a (1).jpg.json"),
+            ("a-edited.jpg", "a.jpg.json"),
+            ("PXL_20240501_123000123.PORTRAIT.jpg", "PXL_20240501_123000123.PORTRAIT.jpg.supplement.json"),
+        ] {
+            let folder = Path::new("x");
+            assert!(candidates(&folder.join(picture)).contains(&folder.join(sidecar)), "{picture}");
+        }
+        assert!(!candidates(Path::new("a(1).jpg")).contains(&"a.jpg.json".into()));
+    }
+
+    #[test]
+    fn only_takeouts_json_is_a_sidecar() {
+        let names =
+            |json: &str| parse(Path::new("a.json"), json.as_bytes()).map(|all| all.into_keys().collect::<Vec<_>>());
+        let taken = r#"{"photoTakenTime": {"timestamp": "1714566600"}, "geoData": {"latitude": 0.0, "longitude": 0.0}"#;
+        assert_eq!(names(&format!("{taken}}}")).unwrap(), ["taken"]);
+        let with_place = format!(r#"{taken}, "geoDataExif": {{"latitude": 48.1, "longitude": 11}}}}"#);
+        assert_eq!(names(&with_place).unwrap(), ["place.latitude", "place.longitude", "taken"]);
+        assert_eq!([names(r#"{"caption": "a"}"#), names("[")], [None, None]);
+    }
+}

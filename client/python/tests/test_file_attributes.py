@@ -1,0 +1,25 @@
+"""What a file knows."""
+
+from __future__ import annotations
+
+import io
+from datetime import datetime, timezone
+
+import omma
+from PIL import Image
+
+
+def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client) -> None:
+    exif, file = Image.Exif(), io.BytesIO()
+    exif[0x010F], exif[0x0110] = "Apple", "iPhone 15"
+    exif.get_ifd(0x8769)[0x9003] = "2024:05:01 12:30:00"
+    exif.get_ifd(0x8825).update({1: "S", 2: (33.0, 51.0, 36.0), 3: "E", 4: (151.0, 12.0, 0.0)})
+    Image.radial_gradient("L").save(file, "JPEG", exif=exif)
+    photos = db.collection("what-files-know", create=True, keep_places=True)
+    try:
+        photos.put("a", file.getvalue(), camera="mine")
+        (hit,) = photos.search(file.getvalue(), where="taken >= 2024-01-01 and place within 1 km of (-33.86, 151.2)")
+        assert (hit.attributes, hit.file_attributes["camera"], hit["camera"]) == ({"camera": "mine"}, "Apple iPhone 15", "mine")
+        assert photos.get("a")["taken"] == datetime(2024, 5, 1, 12, 30, tzinfo=timezone.utc) and photos.info().keep_places
+    finally:
+        db.delete_collection(photos.name)

@@ -1,0 +1,182 @@
+//! What an image's file knows, as attributes beside those of the user, which win.
+//!
+//! A record has both kinds in one map, so that filters, counts, orders, digests and backups need not know the difference. Its
+//! attribute `omma.file` lists the names that are the file's, and `omma.file.NAME` keeps a value that the user has overridden.
+
+use std::collections::BTreeMap;
+
+use omma_proto::attributes::{float, integer, parse_timestamp, string, strings, timestamp};
+use omma_proto::v1::AttributeValue;
+use omma_proto::v1::attribute_value::Kind;
+use prost::Message;
+use prost_types::Timestamp;
+use serde_json::{Map, Value};
+
+/// Values by their names.
+pub type Attributes = BTreeMap<String, AttributeValue>;
+
+/// The names in a record begin with this, and no user's may.
+pub const RESERVED: &str = "omma.file";
+const OVERRIDDEN: &str = "omma.file.";
+const PLACE: &str = "place.";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Type {
+    Text,
+    Texts,
+    Integer,
+    Float,
+    Time,
+}
+
+const KNOWN: [(&str, Type); 17] = [
+    ("body_part", Type::Text),
+    ("bytes", Type::Integer),
+    ("camera", Type::Text),
+    ("folder", Type::Text),
+    ("format", Type::Text),
+    ("height", Type::Integer),
+    ("keywords", Type::Texts),
+    ("modality", Type::Text),
+    ("page", Type::Integer),
+    ("pages", Type::Integer),
+    ("place.latitude", Type::Float),
+    ("place.longitude", Type::Float),
+    ("rating", Type::Integer),
+    ("series", Type::Text),
+    ("taken", Type::Time),
+    ("width", Type::Integer),
+    ("year", Type::Integer),
+];
+const MAX_TEXT_BYTES: usize = 256;
+const MAX_KEYWORDS: usize = 64;
+const MAX_KEYWORD_BYTES: usize = 2048;
+/// The years 1 to 9999.
+const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+
+fn type_of(name: &str) -> Option<Type> {
+    KNOWN.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind)
+}
+
+/// Checks name, type and size. An error continues the sentence "the attribute …".
+pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
+    let unknown = || format!("is none of those that a file has: {}", KNOWN.map(|(name, _)| name).join(", "));
+    let (fits, expected) = match (type_of(name).ok_or_else(unknown)?, &value.kind) {
+        (Type::Text, kind) => (
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_TEXT_BYTES),
+            "a text of at most 256 bytes",
+        ),
+        (Type::Texts, kind) => (
+            matches!(kind, Some(Kind::StringListValue(list))
+                if list.values.len() <= MAX_KEYWORDS && list.encoded_len() <= MAX_KEYWORD_BYTES),
+            "a list of at most 64 texts and 2 KiB",
+        ),
+        (Type::Integer, kind) => (matches!(kind, Some(Kind::IntegerValue(_))), "an integer"),
+        (Type::Float, kind) => (matches!(kind, Some(Kind::FloatValue(x)) if x.abs() <= 180.0), "a float of degrees"),
+        (Type::Time, kind) => (
+            matches!(kind, Some(Kind::TimestampValue(time))
+                if SECONDS.contains(&time.seconds) && (0..1_000_000_000).contains(&time.nanos)),
+            "a time",
+        ),
+    };
+    if fits { Ok(()) } else { Err(format!("must be {expected}")) }
+}
+
+/// Those values that pass [`check`], and as many keywords as do. A time is a text of RFC 3339, or seconds since 1970.
+pub fn from_json(values: &Map<String, Value>) -> Attributes {
+    let convert = |kind, value: &Value| match kind {
+        Type::Text => value.as_str().map(string),
+        Type::Integer => value.as_i64().map(integer),
+        Type::Float => value.as_f64().map(float),
+        Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
+        Type::Time => Some(timestamp(Timestamp { seconds: value.as_i64()?, nanos: 0 })),
+        Type::Texts => {
+            let (texts, mut bytes) = (value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS), 0);
+            Some(strings(texts.take_while(|text| {
+                // With its tag and its length.
+                bytes += text.len() + 3;
+                bytes <= MAX_KEYWORD_BYTES
+            })))
+        }
+    };
+    let converted = values.iter().filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
+    converted.filter(|(name, value)| check(name, value).is_ok()).collect()
+}
+
+/// Leaves out what a collection does not keep: places, unless it asks for them, and what would make an image expire.
+pub fn retain_kept(file: &mut Attributes, keep_places: bool, expiry_attribute: &str) {
+    file.retain(|name, _| (keep_places || !name.starts_with(PLACE)) && name != expiry_attribute);
+}
+
+/// Adds the attributes of a `file` to the user's `own`, as a record has them. The year is that of the time that counts.
+pub fn join(own: &mut Attributes, mut file: Attributes) {
+    if file.is_empty() {
+        return;
+    }
+    if let Some(year) = own.get("taken").or(file.get("taken")).map(year) {
+        file.remove("year");
+        file.extend(year.map(|year| ("year".to_owned(), integer(year))));
+    }
+    let (overridden, used): (Attributes, Attributes) = file.into_iter().partition(|(name, _)| own.contains_key(name));
+    own.insert(RESERVED.to_owned(), strings(used.keys()));
+    own.extend(used);
+    own.extend(overridden.into_iter().map(|(name, value)| (format!("{OVERRIDDEN}{name}"), value)));
+}
+
+fn year(value: &AttributeValue) -> Option<i64> {
+    let Some(Kind::TimestampValue(time)) = value.kind else { return None };
+    time.to_string().get(..4)?.parse().ok()
+}
+
+/// Undoes [`join`]: leaves the user's attributes in `all`, and returns the file's.
+pub fn split(all: &mut Attributes) -> Attributes {
+    let Some(Kind::StringListValue(used)) = all.get(RESERVED).and_then(|list| list.kind.as_ref()) else {
+        return Attributes::new();
+    };
+    if used.values.len() > KNOWN.len() || used.values.iter().any(|name| type_of(name).is_none()) {
+        return Attributes::new();
+    }
+    let used = used.values.clone();
+    all.remove(RESERVED);
+    let mut file: Attributes = used.iter().filter_map(|name| all.remove_entry(name)).collect();
+    let overridden = all.extract_if(.., |name, _| name.strip_prefix(OVERRIDDEN).and_then(type_of).is_some());
+    file.extend(overridden.map(|(name, value)| (name[OVERRIDDEN.len()..].to_owned(), value)));
+    file
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn of(values: Value) -> Attributes {
+        from_json(values.as_object().unwrap())
+    }
+
+    #[test]
+    fn the_users_attributes_win_and_nothing_is_lost() {
+        let mut file = of(json!({ "taken": "2019-12-31T23:59:59Z", "camera": "X", "width": 4 }));
+        let mut own = of(json!({ "taken": 1_700_000_000 }));
+        own.insert("camera".to_owned(), integer(7));
+        let mut all = own.clone();
+        join(&mut all, file.clone());
+        assert_eq!([&all["camera"], &all["width"], &all["year"]], [&integer(7), &integer(4), &integer(2023)]);
+        file.insert("year".to_owned(), integer(2023));
+        assert_eq!((split(&mut all), &all), (file.clone(), &own));
+
+        let mut all = Attributes::new();
+        join(&mut all, file);
+        assert_eq!((&all["camera"], &all["year"]), (&string("X"), &integer(2019)));
+    }
+
+    #[test]
+    fn only_known_and_small_values_are_taken() {
+        let (long, many) = ("x".repeat(257), vec!["y".repeat(100); 70]);
+        let odd = json!({ "patient": "A", "camera": long, "width": "4", "taken": u64::MAX, "place.latitude": 1e9, "keywords": many });
+        assert_eq!(of(odd), [("keywords".to_owned(), strings(&many[..19]))].into());
+        let mut file = of(json!({ "place.latitude": 1, "taken": 5, "width": 4 }));
+        retain_kept(&mut file, false, "taken");
+        assert_eq!(file, of(json!({ "width": 4 })));
+    }
+}

@@ -1,0 +1,58 @@
+//! A real node whose libheif misbehaves.
+
+use std::net::TcpListener;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use omma_client::image_from_picture;
+use omma_common::error::Reason;
+use omma_integration_tests::folders::{repository, target_folder};
+
+use super::picture;
+use crate::home::Home;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn five_misdeeds_cost_five_errors() -> Result<()> {
+    let libraries = target_folder()?.join("rogue-libheif");
+    std::fs::create_dir_all(&libraries)?;
+    let source = repository().join("integration-tests/tests/cluster/files/rogue_libheif.c");
+    ensure!(
+        Command::new("cc")
+            .args(["-shared", "-fPIC", "-o"])
+            .args([libraries.join("libheif.so.1"), source])
+            .status()?
+            .success()
+    );
+    let environment = [("LD_LIBRARY_PATH".to_owned(), libraries.display().to_string())];
+    let home = Home::start_with("sandbox", &environment).await?;
+    home.says("collection create photos", "photos")?;
+
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let port = listener.local_addr()?.port().to_be_bytes();
+    let misdeeds = [
+        (b'c', Reason::UnsupportedPicture, "has crashed"),
+        (b'l', Reason::PictureTooLarge, "longer than 10 s"),
+        (b'a', Reason::UnsupportedPicture, "exceeded its memory"),
+        (b'o', Reason::UnsupportedPicture, "it was refused"),
+        (b's', Reason::UnsupportedPicture, "it was refused"),
+    ];
+    let mut images = Vec::new();
+    for (n, (deed, ..)) in (0..).zip(misdeeds) {
+        images.push(image_from_picture(
+            format!("rogue{n}"),
+            [&b"\0\0\0\x10ftypheic\0\0\0\0"[..], &[deed, 0], &port].concat(),
+        ));
+        images.push(image_from_picture(format!("neighbour{n}"), picture(n)?));
+    }
+    let outcomes = home.client().await?.put_images("photos", images).await?;
+    for ([rogue, neighbour], (_, reason, told)) in outcomes.as_chunks().0.iter().zip(misdeeds) {
+        let is_right =
+            rogue.result.as_ref().is_err_and(|error| error.reason() == Some(reason) && error.message().contains(told));
+        ensure!(is_right && neighbour.result.is_ok(), "{rogue:?} {neighbour:?}");
+    }
+    listener.set_nonblocking(true)?;
+    ensure!(listener.accept().is_err() && home.server.ended().is_none());
+    home.says("index pictures", "6 new")?;
+    ensure!(home.ids("").await?.len() == 11);
+    Ok(())
+}
