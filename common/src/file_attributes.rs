@@ -17,6 +17,8 @@ pub type Attributes = BTreeMap<String, AttributeValue>;
 
 /// The names in a record begin with this, and no user's may.
 pub const RESERVED: &str = "omma.file";
+/// All that pass [`check`] have fewer bytes together.
+pub const MAX_BYTES: usize = 8 << 10;
 const OVERRIDDEN: &str = "omma.file.";
 const PLACE: &str = "place.";
 
@@ -103,9 +105,14 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     converted.filter(|(name, value)| check(name, value).is_ok()).collect()
 }
 
-/// Leaves out what a collection does not keep: places, unless it asks for them, and what would make an image expire.
-pub fn retain_kept(file: &mut Attributes, keep_places: bool, expiry_attribute: &str) {
-    file.retain(|name, _| (keep_places || !name.starts_with(PLACE)) && name != expiry_attribute);
+/// Leaves out the place, unless the collection keeps places.
+pub fn retain_kept(file: &mut Attributes, keep_places: bool) {
+    file.retain(|name, _| keep_places || !name.starts_with(PLACE));
+}
+
+/// Whether files may have a time of this name. No image may expire by it.
+pub fn is_time(name: &str) -> bool {
+    type_of(name) == Some(Type::Time)
 }
 
 /// Adds the attributes of a `file` to the user's `own`, as a record has them. The year is that of the time that counts.
@@ -176,7 +183,7 @@ mod tests {
         let odd = json!({ "patient": "A", "camera": long, "width": "4", "taken": u64::MAX, "place.latitude": 1e9, "keywords": many });
         assert_eq!(of(odd), [("keywords".to_owned(), strings(&many[..19]))].into());
         let mut file = of(json!({ "place.latitude": 1, "taken": 5, "width": 4 }));
-        retain_kept(&mut file, false, "taken");
-        assert_eq!(file, of(json!({ "width": 4 })));
+        retain_kept(&mut file, false);
+        assert_eq!(file, of(json!({ "taken": 5, "width": 4 })));
     }
 }

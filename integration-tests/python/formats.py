@@ -52,6 +52,8 @@ def make(folder: pathlib.Path) -> None:
         sample().convert(mode).save(folder / f"{mode}.{extension}")
     for extension in ["png", "webp", "tif"]:
         sample(alpha=True).save(folder / f"alpha.{extension}")
+    for order in [1, 2]:
+        sample().convert("1").save(folder / f"fax-{order}.tif", compression="group4", tiffinfo={266: order})
     for big in [False, True]:
         pages = [sample().rotate(90, expand=True), sample().convert("1")]
         sample().save(folder / f"pages-{big}.tif", save_all=True, append_images=pages, big_tiff=big)

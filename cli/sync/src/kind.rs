@@ -73,6 +73,11 @@ pub(crate) fn is_archive(name: &Path) -> bool {
     of_extension(&extension(name)) == Some(Kind::Archive)
 }
 
+/// Whether it is an archive that is not read.
+pub(crate) fn is_other_archive(name: &Path) -> bool {
+    ["7z", "bz2", "cbr", "rar", "xz", "zst"].contains(&extension(name).as_str())
+}
+
 /// Whether a picture of this name may be a TIFF or a DICOM file. Most of the latter have no extension.
 pub(crate) fn may_have_pages(name: &Path) -> bool {
     let extension = extension(name);

@@ -68,7 +68,7 @@ pub struct Tally {
     /// Films, archives and files with pages, by id.
     pub containers: BTreeMap<String, ContainerOutcome>,
     /// The number of pages of each file that was read and may have several, by id.
-    pub(crate) page_counts: HashMap<String, u32>,
+    pub(crate) page_counts: HashMap<String, Option<u32>>,
     /// Pictures that were not listed: parts of containers, and containers that cannot be read.
     pub(crate) unlisted: u64,
     /// New images.
@@ -87,6 +87,8 @@ pub struct Tally {
     pub(crate) needed: HashSet<String>,
     /// Parts that were deleted because their container has changed.
     pub old_parts: Vec<String>,
+    /// Images that stay although their archives no longer have them, since the run does not prune.
+    pub gone_members: Examples,
     /// Ids of pictures and films that were not stored, because their images may be another folder's.
     pub conflicts: Vec<String>,
     /// Images that were stored already.

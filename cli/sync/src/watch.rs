@@ -157,7 +157,7 @@ pub(crate) async fn watch(
         };
         created += tally.created;
         replaced += tally.replaced.count;
-        deleted += tally.deleted.unwrap_or(0);
+        deleted += tally.deleted.unwrap_or(0) + tally.old_parts.len() as u64;
         failed += tally.failed();
         if has_news(&tally) {
             job.report(&tally)?;
@@ -215,6 +215,7 @@ fn report_once(job: &Job<'_>, last: &mut String, problem: String) {
 fn has_news(tally: &Tally) -> bool {
     let missing = &tally.missing_images;
     let changes = tally.stored() + tally.deleted.unwrap_or(0) + missing.kept_count() as u64;
+    let changes = changes + tally.old_parts.len() as u64 + tally.gone_members.count;
     tally.interrupted || changes > 0 || tally.failed() > 0 || !missing.ids.is_empty()
 }
 

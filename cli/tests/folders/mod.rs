@@ -232,10 +232,11 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
     let (said, told) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("needs ffmpeg") && told.contains("--exclude nothing matches nothing"), "{said}{told}");
-    for (more, code) in [(&[][..], 1), (&["--no-films"], 0), (&["--keep-going"], 0)] {
+    // A run that stores nothing fails, whatever its flags.
+    for more in [&[][..], &["--no-films"], &["--keep-going"]] {
         let mut command = place.omma(&[&["index", "album"], more].concat());
         command.env("PATH", place.disk.path());
-        assert_eq!(finished(command).await.status.code(), Some(code), "only films, {more:?}");
+        assert_eq!(finished(command).await.status.code(), Some(1), "only films, {more:?}");
     }
 
     place.remove("film.mp4");
@@ -282,6 +283,7 @@ async fn a_shortened_film_loses_its_last_frames() {
 
     // Another camera numbers its films alike.
     place.folder("other");
+    std::fs::write(place.disk.path().join("other/b.jpg"), "bbbb").unwrap();
     assert!(film(&place.disk.path().join("other/film.mp4"), &["testsrc2=s=320x180:r=25:d=3", "-c:v", "mpeg4"]));
     for (more, code) in [("--keep-going", 1), ("--no-films", 0)] {
         let output = finished(place.omma(&["index", "other", more])).await;

@@ -62,6 +62,10 @@ pub(crate) fn picture_url(url: &str) -> Result<(), ApiError> {
 
 /// Checks the name of the attribute that says when images expire, which may be empty.
 pub(crate) fn expiry_attribute(name: &str) -> Result<(), ApiError> {
+    if omma_common::file_attributes::is_time(name) {
+        let problem = "is the time at which pictures were taken, so they would all be deleted: choose another name";
+        return Err(ApiError::field("expiry_attribute", problem));
+    }
     if name.is_empty() { Ok(()) } else { attribute_name("expiry_attribute", name) }
 }
 

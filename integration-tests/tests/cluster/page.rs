@@ -100,7 +100,10 @@ async fn filter(browser: &mut Browser) -> Result<()> {
         "document.querySelector('#filter').value = `colur = 'red'`; document.querySelector('#only').requestSubmit()";
     browser.evaluate(misspelt).await?;
     let said = browser.wait("document.querySelector('#filter-error:not([hidden])').textContent").await?;
-    ensure!(said == "No picture has an attribute colur. There are colour and price.", "{said}");
+    ensure!(
+        said == "No picture has an attribute colur. There are colour, price, bytes, format, height and width.",
+        "{said}"
+    );
     browser
         .evaluate("document.querySelector('#filter').value = ''; document.querySelector('#only').requestSubmit()")
         .await?;

@@ -110,7 +110,7 @@ mod tests {
         );
         assert_eq!(json!(SearchTimings { total: took, ..Default::default() }), json!({ "total": 1.5 }));
         let image = Image { id: "a".into(), embedding: Some(Embedding { values: vec![0.5] }), ..Default::default() };
-        let expected = json!({ "id": "a", "attributes": {}, "content_digest": "", "etag": "", "embedding": [0.5] });
+        let expected = json!({ "id": "a", "attributes": {}, "file_attributes": {}, "content_digest": "", "etag": "", "embedding": [0.5] });
         assert_eq!(json!(GetImageResponse { image: Some(image) }), expected);
     }
 

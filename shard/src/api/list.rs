@@ -56,7 +56,7 @@ impl GroupRead {
             self.check_deadline()?;
             let found = self.state.get(self.header.collection_uid, id, parts).map_err(|e| self.error(e))?;
             if let Some(image) =
-                found.filter(|image| !expiry.as_ref().is_some_and(|expiry| expiry.includes_image(image)))
+                found.filter(|image| !expiry.as_ref().is_some_and(|expiry| expiry.includes(&image.attributes)))
             {
                 budget.take(&image)?;
                 images.push(image);

@@ -77,7 +77,7 @@ impl RecordBuilder<'_> {
                 add_colours(&mut record.attributes, stored.colours);
                 let mut of_file = stored.file_attributes;
                 of_file.extend(file_attributes);
-                retain_kept(&mut of_file, self.header.keep_places, &self.header.expiry_attribute);
+                retain_kept(&mut of_file, self.header.keep_places);
                 join(&mut record.attributes, of_file);
                 record.embeddings.extend(stored.embeddings);
                 (record.thumbnail, record.content_digest) = (stored.thumbnail, stored.content_digest);

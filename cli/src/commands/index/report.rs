@@ -40,6 +40,7 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
         "frames": frames,
         "archives": archives.count,
         "members": members,
+        "gone_members": tally.gone_members.count,
         "further_pages": further_pages,
         "gone": tally.missing_images.ids,
         "kept": tally.missing_images.kept_count(),
@@ -98,6 +99,13 @@ fn for_people(collection: &str, tally: &Tally) -> String {
     add(&format!("archives: {} in", count(members, "picture", "pictures")), &archives, "archive", "archives", "");
     add(&format!("pages: {} of", count(further_pages + paged.count, "page", "pages")), &paged, "file", "files", "");
     add("deleted, because their file no longer has them:", &examples(tally.old_parts.iter()), "image", "images", "");
+    add(
+        "no longer in their archives, but still stored:",
+        &tally.gone_members,
+        "image",
+        "images",
+        " (--prune deletes them)",
+    );
     let hint = " (--include-expired brings them back, and so does --attributes with a later time)";
     add("expired or deleted, and not stored again:", &tally.expired, "image", "images", hint);
     let what =

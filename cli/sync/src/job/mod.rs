@@ -87,7 +87,9 @@ impl<'a> Job<'a> {
         let origin = source.open().await?;
         let selection = Arc::new(select(args, &collection, &source, &*observer).await?);
         let listing = source.list(&origin, &selection).await?;
-        for pattern in selection.exclude.unmatched() {
+        // Archives have not been opened yet.
+        let has_archives = listing.containers.iter().any(|file| ContainerKind::of(file) == ContainerKind::Archive);
+        for pattern in selection.exclude.unmatched().filter(|_| !has_archives) {
             observer.note(&format!("--exclude {pattern} matches nothing"));
         }
         if let Some([one, other]) = listing.same_id() {
@@ -233,6 +235,8 @@ impl<'a> Job<'a> {
         let settings = Settings {
             given: &given,
             collection: &self.collection,
+            exclude: &self.selection.exclude,
+            prune: self.args.prune.is_some(),
             replace_attributes: self.args.replace_attributes,
             reencode: self.args.reencode,
             replace: self.may_replace,

@@ -329,6 +329,10 @@ impl Feed<'_> {
                 }
                 file.stamp = stamp;
                 tally.page_counts.extend(may_have_pages(&file.name).then(|| (file.id.clone(), picture.pages)));
+                // The pages of a URL would have to be fetched again.
+                if picture.pages > Some(1) && matches!(self.settings.origin, Origin::Web(_)) {
+                    tally.left_out.add(LeftOutReason::FurtherPages, &file.id);
+                }
                 return Some(HashedFile::of(file, picture));
             }
             (Ok(None), Some(before)) => {

@@ -25,6 +25,7 @@ use crate::tally::ContainerOutcome;
 
 /// What ffmpeg says of a file that has only sound.
 const NO_PICTURES: &str = "matches no streams";
+const NO_PICTURE: &str = "is no picture";
 
 struct Open {
     file: PictureFile,
@@ -32,13 +33,15 @@ struct Open {
     container: Result<(Container, Option<TempPath>), String>,
     /// Ids of the parts so far.
     parts: HashSet<String>,
+    /// A part could not be read.
+    has_failures: bool,
     /// The attributes that all parts of its earlier version have.
     attributes: Attributes,
 }
 
 impl Open {
     fn failed(file: PictureFile, reason: String) -> Self {
-        Self { file, container: Err(reason), parts: HashSet::new(), attributes: Attributes::new() }
+        Self { file, container: Err(reason), parts: HashSet::new(), has_failures: false, attributes: Attributes::new() }
     }
 }
 
@@ -77,7 +80,7 @@ impl Feed<'_> {
         let known = self.tally.lock().page_counts.get(&file.id).copied();
         let read = async || Some(self.settings.origin.read(file, self.limits, None).await.ok()??.0.pages);
         // If it cannot be read, its first page has said so.
-        let Some(pages) = (if known.is_some() { known } else { read().await }) else { return Ok(true) };
+        let Some(pages) = (if known.is_some() { known } else { read().await }).flatten() else { return Ok(true) };
         let mut tally = self.tally.lock();
         let is_single = pages == 1 && !record.indexed.contains_key(&id_of_page(&file.id, 2));
         if is_single {
@@ -118,7 +121,13 @@ impl Feed<'_> {
             }
             Err(reason) => Err(reason),
         };
-        Ok(Some(Open { file, container: container.map(|open| (open, copy)), parts: HashSet::new(), attributes }))
+        Ok(Some(Open {
+            file,
+            container: container.map(|open| (open, copy)),
+            parts: HashSet::new(),
+            has_failures: false,
+            attributes,
+        }))
     }
 
     /// The parts that the collection has under the id of a container.
@@ -196,7 +205,8 @@ impl Feed<'_> {
                 let deleted = self.delete_old_parts(&open).await;
                 let mut tally = self.tally.lock();
                 // If old parts are left, the next run reads it again.
-                let (kind, decoded) = (ContainerKind::of(&open.file), deleted.is_ok().then_some(open.file.stamp));
+                let (kind, decoded) =
+                    (ContainerKind::of(&open.file), matches!(deleted, Ok(true)).then_some(open.file.stamp));
                 tally
                     .containers
                     .insert(open.file.id.clone(), ContainerOutcome { kind, parts: open.parts.len() as u64, decoded });
@@ -217,13 +227,23 @@ impl Feed<'_> {
         None
     }
 
-    /// Deletes parts that a container had before it was changed.
-    async fn delete_old_parts(&self, open: &Open) -> Result<(), ClientError> {
+    /// Deletes the parts that a container had before it was changed. Returns whether none is left.
+    async fn delete_old_parts(&self, open: &Open) -> Result<bool, ClientError> {
+        let kind = ContainerKind::of(&open.file);
+        // It may be cut off.
+        if open.has_failures && kind == ContainerKind::Pages {
+            return Ok(false);
+        }
         let mut old = Vec::new();
         for image in self.stored_parts(&open.file.id).await? {
             if !open.parts.contains(&image.id) && self.may_replace(&image.id, &image.content_digest).await {
                 old.push(image);
             }
+        }
+        // Members are like the files of a folder.
+        if kind == ContainerKind::Archive && !self.settings.prune {
+            old.iter().for_each(|image| self.tally.lock().gone_members.add(&image.id));
+            return Ok(old.is_empty());
         }
         // The earlier version may have another name now, and will need their attributes.
         let (record, images) = (self.settings.record, old.iter().cloned());
@@ -236,12 +256,12 @@ impl Feed<'_> {
             self.omma.delete_unchanged(self.collection, etags).await?;
             self.tally.lock().old_parts.extend(old.iter().map(|image| image.id.clone()));
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Makes a part a picture like others. `None` if it is not sent, and the tally records why.
     async fn hashed(&self, open: &mut Open, item: Item) -> Option<HashedFile> {
-        let (id, part) = match item {
+        let (id, part) = match self.unless_excluded(&open.file, item) {
             Item::Part(part) => (part.id.clone(), Ok(part)),
             Item::Failed(Failure { id, reason }) => (id, Err(reason)),
             Item::LeftOut(why, id) => {
@@ -269,14 +289,35 @@ impl Feed<'_> {
         match (read.await, part) {
             (Ok(picture), Ok(Part { own, of_file, .. })) => {
                 self.tally.lock().scaled.extend(picture.scaled.then(|| id.clone()));
+                if picture.pages > Some(1) && self.again.is_none() {
+                    self.tally.lock().left_out.add(LeftOutReason::FurtherPages, &id);
+                }
+                let own = self.kept(own);
                 let mut hashed = HashedFile::of(PictureFile { id, ..open.file.clone() }, picture);
                 hashed.of_file.extend(of_file);
                 Some(self.with_surroundings(HashedFile { own, of_container: open.attributes.clone(), ..hashed }).await)
             }
+            (Err(reason), _) if reason == NO_PICTURE => {
+                self.tally.lock().left_out.add(LeftOutReason::NoPicture, &id);
+                open.parts.remove(&id);
+                None
+            }
             (Err(reason), _) | (_, Err(reason)) => {
+                open.has_failures = true;
                 self.tally.lock().failures.push(Failure { id, reason });
                 None
             }
+        }
+    }
+
+    /// What would be left out of a folder is left out of an archive, too.
+    fn unless_excluded(&self, container: &PictureFile, item: Item) -> Item {
+        let (Item::Part(Part { id, .. }) | Item::Failed(Failure { id, .. }) | Item::LeftOut(_, id)) = &item;
+        let member =
+            id.get(container.id.len() + 1..).filter(|_| ContainerKind::of(container) == ContainerKind::Archive);
+        match member.and_then(|member| self.settings.exclude.reason_within(Path::new(member))) {
+            Some((_, why)) => Item::LeftOut(why, id.clone()),
+            None => item,
         }
     }
 
@@ -287,6 +328,7 @@ impl Feed<'_> {
             Ok(Ok(picture)) => Ok(picture),
             Ok(Err(PictureError::Failed(reason))) => Err(reason),
             Ok(Err(PictureError::Unreadable(format))) => Err(format!("cannot be read: Omma does not decode {format}")),
+            Ok(Err(PictureError::NoPicture)) => Err(NO_PICTURE.to_owned()),
             Ok(Err(_)) | Err(_) => Err("cannot be read".to_owned()),
         }
     }

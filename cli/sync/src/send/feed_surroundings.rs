@@ -22,9 +22,9 @@ impl Feed<'_> {
         HashedFile { of_file: self.kept(hashed.of_file), ..hashed }
     }
 
-    /// Without what the collection would leave out, which would seem to be missing in each run.
+    /// Without the place, unless the collection keeps places.
     pub(super) fn kept(&self, mut of_file: Attributes) -> Attributes {
-        retain_kept(&mut of_file, self.settings.collection.keep_places, &self.settings.collection.expiry_attribute);
+        retain_kept(&mut of_file, self.settings.collection.keep_places);
         of_file
     }
 }

@@ -30,6 +30,7 @@ use crate::kind::may_have_pages;
 use crate::record::index_record::IndexRecord;
 use crate::sources::failure::Failure;
 use crate::sources::films::Ffmpeg;
+use crate::sources::left_out::Exclude;
 use crate::sources::origin::Origin;
 use crate::sources::picture::Limits;
 use crate::sources::picture_file::{Inputs, PictureFile};
@@ -48,6 +49,10 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Settings<'a> {
     pub(crate) given: &'a AttributesById,
     pub(crate) collection: &'a Collection,
+    /// What is left out of archives.
+    pub(crate) exclude: &'a Exclude,
+    /// Delete the images of members that an archive no longer has.
+    pub(crate) prune: bool,
     /// Replace the attributes that images have, instead of adding to them.
     pub(crate) replace_attributes: bool,
     /// Have pictures encoded again that are stored already.
@@ -147,6 +152,8 @@ pub async fn store_pictures(
     let settings = Settings {
         given,
         collection: &Collection::default(),
+        exclude: &Exclude::default(),
+        prune: false,
         replace_attributes: false,
         record: &record,
         reencode: false,

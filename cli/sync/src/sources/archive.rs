@@ -4,6 +4,7 @@
 
 mod sample;
 
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
@@ -13,67 +14,102 @@ use sample::Sample;
 
 use super::container::Emit;
 use super::picture_file::PictureFile;
+use super::sidecars;
 
 /// An archive may unpack to so many times its size, and [`SPARE_BYTES`] more. Pictures hardly shrink; bombs do a thousandfold.
 const MAX_RATIO: u64 = 100;
 const SPARE_BYTES: u64 = 256 << 20;
 const MAX_MEMBERS: usize = 10_000_000;
+/// Most memory for sidecars, roughly, in bytes. It holds those of 250,000 pictures.
+const MAX_SIDECAR_BYTES: usize = 256 << 20;
 /// Most bytes between two members of a tar file: its headers, with long names.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
+/// A tar file ends with blocks of zeros. More than these bytes are room for what a download has not written yet.
+const END_BYTES: std::ops::Range<u64> = 512..128 << 10;
 const BOMB: &str = "it unpacks to over 100 times its size, as a bomb does; unpack it yourself if you trust it";
+
+/// Gets the name and the content of a member.
+type Visit<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 
 /// Blocks. An error says why the rest cannot be read.
 pub(super) fn read(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
-    let mut sample = Sample::new(&file.id, emit);
     let budget = file.stamp.bytes.saturating_mul(MAX_RATIO).saturating_add(SPARE_BYTES);
-    let read = File::open(path).and_then(|archive| {
-        let mut archive = BufReader::with_capacity(256 << 10, archive);
-        match archive.fill_buf()? {
-            [b'P', b'K', 1..=8, ..] => read_zip(archive, budget, &mut sample),
-            [0x1F, 0x8B, ..] => read_tar(MultiGzDecoder::new(archive), budget, &mut sample),
-            _ => read_tar(archive, budget, &mut sample),
+    // Takeout scatters its sidecars. Reading twice costs little beside encoding, and the second time reports the errors.
+    let (mut found, mut held) = (HashMap::new(), 0);
+    let _ = visit(path, budget, &mut |name, content| {
+        let mut bytes = Vec::new();
+        if sidecars::may_be_one(Path::new(name))
+            && held < MAX_SIDECAR_BYTES
+            && content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes).is_ok()
+            && let Some(of_file) = sidecars::parse(Path::new(name), &bytes)
+        {
+            held += name.len() + bytes.len().clamp(1 << 10, 8 << 10);
+            found.insert(name.into(), of_file);
         }
+        Ok(())
     });
+    let mut sample = Sample::new(&file.id, found, emit);
+    let read = visit(path, budget, &mut |name, content| sample.add(name, content));
     // A library's message may quote the file.
     let told = |error: io::Error| error.to_string().chars().filter(|c| !c.is_control()).take(200).collect::<String>();
     read.and_then(|()| sample.finish()).map_err(|error| format!("cannot be read as an archive: {}", told(error)))
 }
 
-fn read_zip(archive: BufReader<File>, budget: u64, sample: &mut Sample<'_>) -> io::Result<()> {
+fn visit(path: &Path, budget: u64, each: Visit<'_>) -> io::Result<()> {
+    let mut archive = BufReader::with_capacity(256 << 10, File::open(path)?);
+    let each =
+        &mut |name: &str, content: &mut dyn Read| each(name.trim_start_matches("./").trim_start_matches('/'), content);
+    match archive.fill_buf()? {
+        [b'P', b'K', 1..=8, ..] => visit_zip(archive, budget, each),
+        [0x1F, 0x8B, ..] => visit_tar(MultiGzDecoder::new(archive), budget, each),
+        _ => visit_tar(archive, budget, each),
+    }
+}
+
+fn visit_zip(archive: BufReader<File>, budget: u64, each: Visit<'_>) -> io::Result<()> {
     let (mut archive, left) = (zip::ZipArchive::new(archive)?, Budget::new(budget));
-    let mut names: Vec<_> =
-        (0..archive.len()).filter_map(|at| Some((archive.name_for_index(at)?.ok()?.into_owned(), at))).collect();
+    let named = |at| Some((archive.name_for_index(at)?.ok()?.into_owned(), at));
+    let mut names: Vec<_> = (0..archive.len()).filter_map(named).collect();
     names.sort_unstable();
     for (name, at) in names.into_iter().filter(|(name, _)| !name.ends_with('/')) {
         match archive.by_index(at) {
             Ok(member) if member.is_symlink() => {}
-            Ok(member) => sample.add(&name, Counted(member, &left))?,
+            Ok(member) => each(&name, &mut Counted(member, &left))?,
             // It is encrypted, or packed in a rare way.
-            Err(error) => sample.add(&name, Failing(error.to_string()))?,
+            Err(error) => each(&name, &mut Failing(error.to_string()))?,
         }
         left.check()?;
     }
     Ok(())
 }
 
-fn read_tar(archive: impl Read, budget: u64, sample: &mut Sample<'_>) -> io::Result<()> {
-    let (left, ahead) = (Budget::new(budget), Budget::new(MAX_HEADER_BYTES));
+fn visit_tar(archive: impl Read, budget: u64, each: Visit<'_>) -> io::Result<()> {
+    let (left, ahead, mut count) = (Budget::new(budget), Budget::new(MAX_HEADER_BYTES), 0);
     let mut archive = tar::Archive::new(Counted(Counted(archive, &left), &ahead));
-    for (count, member) in archive.entries()?.enumerate() {
+    for member in archive.entries()? {
         let mut member = member?;
-        if count >= MAX_MEMBERS {
+        count += 1;
+        if count > MAX_MEMBERS {
             return Err(io::Error::other(format!("it has more than {MAX_MEMBERS} members")));
         }
-        ahead.0.set(member.size().saturating_add(MAX_HEADER_BYTES));
+        let size = member.size();
+        ahead.0.set(size.saturating_add(MAX_HEADER_BYTES));
         if member.header().entry_type().is_file() {
-            let name = String::from_utf8_lossy(&member.path_bytes()).into_owned();
-            let size = member.size();
-            sample.add(&name, Exact(&mut member, size))?;
+            let latin = |error: std::string::FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
+            each(
+                &String::from_utf8(member.path_bytes().into_owned()).unwrap_or_else(latin),
+                &mut Exact(&mut member, size),
+            )?;
         }
         io::copy(&mut Counted(member, &Budget::new(budget)), &mut io::sink())?;
         ahead.0.set(MAX_HEADER_BYTES);
     }
-    Ok(())
+    // This also makes gzip compare its checksum.
+    io::copy(&mut archive.into_inner().take(END_BYTES.end), &mut io::sink())?;
+    match END_BYTES.contains(&(MAX_HEADER_BYTES - ahead.0.get())) && count > 0 {
+        true => Ok(()),
+        false => Err(io::Error::other("it is cut off, or not completely written")),
+    }
 }
 
 /// Bytes that may still be read.

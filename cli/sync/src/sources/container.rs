@@ -18,6 +18,9 @@ use crate::attributes::Attributes;
 use crate::ids::{frame_of, id_of_frame, id_of_page};
 use crate::kind::{self, Kind, extension};
 
+/// After so many pages in a row that cannot be read, a file is given up.
+const MAX_FAILURES: u32 = 8;
+
 /// What the parts of a file are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContainerKind {
@@ -108,12 +111,16 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
 fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let (mut renderer, limits) = (Renderer::default(), Limits::default().into());
-    let (_, pages) = renderer.inspect(&bytes, limits);
+    let (pages, mut failures) = (renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?, 0);
     for page in 1..pages.min(MAX_PAGES) {
-        let id = id_of_page(&file.id, page + 1);
-        emit(match renderer.render(&bytes, true, page, limits) {
+        let (id, read) = (id_of_page(&file.id, page + 1), renderer.render(&bytes, true, page, limits));
+        failures = if read.is_ok() { 0 } else { failures + 1 };
+        emit(match read {
             Ok(read) => {
                 Item::Part(Part { id, bytes: read.jpeg.into(), of_file: from_json(&read.facts), ..Part::default() })
+            }
+            Err(_) if failures > MAX_FAILURES => {
+                return Err(format!("is not read from page {} of {pages} on", page + 1));
             }
             Err(reason) => Item::Failed(Failure { id, reason }),
         })?;

@@ -9,7 +9,8 @@ use omma_cli_common::text::thousands;
 use serde::Serialize;
 
 /// Folders of NAS, sync and system programs. They contain copies of pictures, or deleted ones.
-pub(crate) const SERVICE_FOLDERS: [&str; 30] = [
+pub(crate) const SERVICE_FOLDERS: [&str; 31] = [
+    "__MACOSX",
     "@eaDir",
     "@Recycle",
     "@Recently-Snapshot",
@@ -55,6 +56,8 @@ pub enum LeftOutReason {
     BrokenLink,
     LivePhoto,
     InArchive,
+    OtherArchive,
+    FurtherPages,
     NoFfmpeg,
     NoFilms,
     JustChanged,
@@ -79,6 +82,14 @@ impl LeftOutReason {
             Self::InArchive => {
                 ("film or archive inside an archive (unpack it)", "films and archives inside archives (unpack them)")
             }
+            Self::OtherArchive => (
+                "archive that is neither ZIP nor tar with gzip (unpack it)",
+                "archives that are neither ZIP nor tar with gzip (unpack them)",
+            ),
+            Self::FurtherPages => (
+                "file's pages after the first (put the file into a folder)",
+                "files' pages after the first (put the files into a folder)",
+            ),
             Self::NoFfmpeg => (
                 "film, which needs ffmpeg (install it and index again)",
                 "films, which need ffmpeg (install it and index again)",
@@ -181,6 +192,13 @@ impl Exclude {
     pub(crate) fn unmatched(&self) -> impl Iterator<Item = &str> {
         let unmatched = self.patterns.iter().filter(|(_, matched)| !matched.load(Ordering::Relaxed));
         unmatched.map(|(pattern, _)| pattern.as_str())
+    }
+
+    /// Why a path in a bucket or an archive is left out, if it is, and which of its folders or itself is the cause.
+    pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, LeftOutReason)> {
+        let mut parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
+        let of_folder = parents.find_map(|folder| Some((folder, self.reason(folder, folder, true)?)));
+        of_folder.or_else(|| Some((name, self.reason(name, name, false)?)))
     }
 
     /// Why an entry of a folder is left out, if it is. `relative` is its path within the indexed folder, `path` its

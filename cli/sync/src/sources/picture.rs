@@ -65,8 +65,8 @@ pub(crate) struct Picture {
     pub(crate) scaled: bool,
     /// What the file knows, if `bytes` are a smaller copy.
     pub(crate) of_file: Attributes,
-    /// Number of the file's pages. This is the first one.
-    pub(crate) pages: u32,
+    /// Number of the file's pages. This is the first one. `None` if its header cannot be read.
+    pub(crate) pages: Option<u32>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -115,6 +115,9 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<Picture, Pictu
     }
     let limits = RenditionLimits::from(*limits);
     let (is_too_large, pages) = RENDERER.with_borrow_mut(|renderer| renderer.inspect(&bytes, limits));
+    if pages == Some(0) {
+        return Err(PictureError::NoPicture);
+    }
     if !is_too_large {
         return Ok(Picture { digest: blake3::hash(&bytes), bytes, scaled: false, of_file: Attributes::new(), pages });
     }

@@ -132,6 +132,9 @@ impl Listing {
             Kind::Picture => self.files.push(file),
             Kind::Film | Kind::Archive => self.containers.push(file),
             Kind::Unreadable(format) => self.unreadable.push(Unreadable { id: file.id, format }),
+            Kind::Other if kind::is_other_archive(&file.name) => {
+                self.left_out.add(LeftOutReason::OtherArchive, &file.name.to_string_lossy());
+            }
             Kind::Other => self.left_out.add(LeftOutReason::NoPicture, &file.name.to_string_lossy()),
         }
     }

@@ -145,9 +145,7 @@ impl Source {
 fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, object: &ObjectInfo) {
     let (text, name) = (&object.name, Path::new(&object.name));
     let stamp = Stamp { bytes: object.bytes, modified: object.modified };
-    let parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
-    let mut excluded = parents.filter_map(|folder| Some((folder, selection.exclude.reason(folder, folder, true)?)));
-    if let Some((path, why)) = excluded.next().or_else(|| Some((name, selection.exclude.reason(name, name, false)?))) {
+    if let Some((path, why)) = selection.exclude.reason_within(name) {
         return listing.left_out.add(why, &path.to_string_lossy());
     }
     let file = PictureFile {
@@ -242,7 +240,7 @@ mod tests {
         let (mut listing, selection) =
             (Listing::default(), FileSelection { prefix: "p/".into(), exclude, ..FileSelection::default() });
         for (name, bytes) in
-            [("a/b.jpg", 5), ("a", 0), ("0123", 5), ("a/drafts/c.jpg", 5), ("n.txt", 5), ("f.mp4", 5), ("x.avif", 5)]
+            [("a/b.jpg", 5), ("a", 0), ("0123", 5), ("a/drafts/c.jpg", 5), ("n.txt", 5), ("f.mp4", 5), ("x.psd", 5)]
         {
             add_object(&mut listing, &selection, "s3://abc", &ObjectInfo { name: name.into(), bytes, modified: 1 });
         }

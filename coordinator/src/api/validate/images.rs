@@ -52,10 +52,10 @@ pub(crate) fn image(
     if let Some(name) = image.attributes.keys().find(|name| name.starts_with(file_attributes::RESERVED)) {
         return Err(ApiError::field(format!("{path}.attributes"), format!("has the name {name:?}, which is Omma's")));
     }
+    of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
     if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));
     }
-    of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
     bytes_at_most(&format!("{path}.if_match"), image.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     if image.if_absent && !image.if_match.is_empty() {
         return Err(ApiError::field(format!("{path}.if_absent"), "cannot be combined with if_match"));
@@ -163,9 +163,10 @@ pub(crate) fn attributes(
 
 /// Checks the attributes of an image's file.
 pub(crate) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    let bytes = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
+    at_most(field, ["is", "bytes large"], bytes, "file attribute bytes", file_attributes::MAX_BYTES)?;
     attributes.iter().try_for_each(|(name, value)| {
-        let named = || format!("{field}[{:?}]", &name[..name.floor_char_boundary(MAX_ATTRIBUTE_NAME_BYTES)]);
-        file_attributes::check(name, value).map_err(|problem| ApiError::field(named(), problem))
+        file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))
     })
 }
 

@@ -49,7 +49,7 @@ export async function misspelt(collection, filter) {
   const wrong = names.filter((name) => !counted[name]?.values.length);
   if (!wrong.length) return '';
   const { images } = await list(collection, { page_size: 100 });
-  const there = [...new Set(images.flatMap((image) => Object.keys({ ...image.attributes, ...image.file_attributes })))].slice(0, 12);
+  const there = [...new Set(['attributes', 'file_attributes'].flatMap((kind) => images.flatMap((image) => Object.keys(image[kind] ?? {}))))].slice(0, 12);
   return `No picture has an attribute ${inWords(wrong)}. ${there.length ? `There ${there.length === 1 ? 'is' : 'are'} ${inWords(there)}.` : 'The first 100 have no attributes.'}`;
 }
 

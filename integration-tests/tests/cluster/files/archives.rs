@@ -62,11 +62,20 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.says("index in", "8 unchanged")?;
     home.says("index in --check-all", "8 unchanged")?;
 
-    // An archive that is cut off loses nothing.
-    home.write("in/0.tar.gz", &shard[..2000])?;
-    home.fails("index in --prune", "cut off")?;
-    ensure!(home.ids("").await?.len() == 8);
+    // A file that is cut off, or not yet written, loses nothing.
+    let pages = tiff(&[1, 2, 3])?;
+    for share in [0, 3, 6, 9] {
+        let blocks = shard.len() / 512 * share / 10;
+        for zeros in [0, 1 << 20] {
+            home.write("in/0.tar.gz", [&shard[..512 * blocks], &vec![0; zeros]].concat())?;
+            home.write("in/scan.tif", &pages[..pages.len() * share / 10])?;
+            home.fails("index in --prune", "cut off")?;
+            ensure!(home.ids("").await?.len() == 8, "{share} tenths, and {zeros} zeros");
+        }
+    }
+    home.write("in/scan.tif", &pages)?;
     home.write("in/0.tar.gz", tar(&[("2.jpg", &two)])?)?;
+    home.says("index in", "no longer in their archives, but still stored: 1 image")?;
     home.write("in/scan.tif", tiff(&[1])?)?;
     home.write("in/single.tif", tiff(&[4, 5])?)?;
     std::fs::rename(home.folder.join("in/a.zip"), home.folder.join("in/b.zip"))?;
@@ -77,6 +86,32 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
         "{left:?}"
     );
     ensure!(home.ids("archive = 'b.zip'").await?.len() == 2);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_get_their_own_descriptions_and_are_left_out_like_files() -> Result<()> {
+    let (home, one) = (Home::start("members").await?, picture(1)?);
+    let members: [(&str, &[u8]); 10] = [
+        ("b(1).jpg", &one),
+        ("at 10.00.jpg", &one),
+        ("at 10.00.txt", b"first"),
+        ("at 10.59.jpg", &one),
+        ("at 10.59.json", br#"{"place.latitude": 1.5, "exif": "GPS"}"#),
+        ("private/a.jpg", &one),
+        ("@eaDir/a.jpg", &one),
+        ("scan.tif", &tiff(&[1, 2])?),
+        ("notes.md", b""),
+        ("b.jpg(1).json", br#"{"photoTakenTime": {"timestamp": "1714566600"}}"#),
+    ];
+    home.write("in/t.tar", tar(&members)?)?;
+    let told = home.says("index in --exclude private", "All 4 pictures")?;
+    ensure!(told.contains("pages after the first") && !told.contains("matches nothing"), "{told}");
+    ensure!(
+        home.ids("exists(caption)").await? == ["t.tar#at 10.00.jpg"]
+            && home.ids("year = 2024").await? == ["t.tar#b(1).jpg"]
+    );
+    ensure!(home.ids("exists(place.latitude) or exists(exif)").await?.is_empty());
     Ok(())
 }
 

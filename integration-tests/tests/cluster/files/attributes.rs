@@ -47,8 +47,9 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
     ensure!(home.ids("exists(taken) or exists(camera)").await?.is_empty());
     ensure!(put(picture(2)?, &["omma.file"]).await.is_err());
 
-    // A file's date never lets an image expire unasked.
-    home.says("collection update photos --expiry-attribute taken --keep-places", "keeps where")?;
+    // A file's date never lets an image expire.
+    home.fails("collection update photos --expiry-attribute taken", "choose another name")?;
+    home.says("collection update photos --keep-places", "keeps where")?;
     put(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
     let hit = &home.json("search pictures/0.jpg")?["hits"][0];

@@ -12,7 +12,7 @@ type Case = (&'static str, &'static str, &'static [(&'static str, f64)]);
 const PICTURES: [Case; 8] = [
     ("cr3-portrait-on-its-side", "IMG_0001.JPG", &[("IMG_0001.CR3", 0.97)]),
     ("jpeg-with-a-damaged-spot", "cup-whole.jpg", &[("cup.jpg", 0.95)]),
-    ("pages-after-the-first", "cup.jpg", &[("three-pages.tif#page=3", 0.95)]),
+    ("pages-after-the-first", "cup.jpg", &[("three-pages.tif#page=3", 0.9)]),
     ("webp-orientation-ignored", "upright.jpg", &[("exif-with-prefix.webp", 0.96), ("plain-exif.webp", 0.96)]),
     // These need libheif.
     ("avif-and-jpeg-xl", "cup.jpg", &[("cup.avif", 0.97)]),

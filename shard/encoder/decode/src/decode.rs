@@ -92,7 +92,7 @@ impl Decode<'_> {
             Format::Tiff => {
                 let (page, count) =
                     tiff::page(picture, self.page).ok_or_else(|| damaged("TIFF", "a page is missing"))?;
-                Decoded { facts: facts::pages(self.page, count), ..self.tiff(&page)? }
+                Decoded { facts: facts::pages(self.page, count), ..self.tiff(&tiff::in_usual_bit_order(&page))? }
             }
             Format::Bmp => self.pixels(format, codecs::bmp::BmpDecoder::new(reader).map_err(error)?, 0)?,
             Format::Png => {

@@ -53,15 +53,15 @@ impl Default for Renderer {
 }
 
 impl Renderer {
-    /// Reads only the header. Returns whether a server would refuse `file` for its size, and its number of pages. Of a file that
-    /// cannot be read, the server says best what is wrong.
-    pub fn inspect(&mut self, file: &[u8], limits: RenditionLimits) -> (bool, u32) {
+    /// Reads only the header. Returns whether a server would refuse `file` for its size, and its number of pages: 0 if it has
+    /// no picture, `None` if it cannot be read. Of such a file, the server says best what is wrong.
+    pub fn inspect(&mut self, file: &[u8], limits: RenditionLimits) -> (bool, Option<u32>) {
         // Most files are JPEGs, and copying them costs more than this.
         let (is_large, pages) = match jpeg_size(file).filter(|_| detect_format(file) == Ok(Format::Jpeg)) {
-            Some(size) => (area(size) > limits.pixels, 1),
+            Some(size) => (area(size) > limits.pixels, Some(1)),
             None => match self.ask(&Request::Inspect(limits.pixels), file, false) {
                 Ok((Reply::Header { is_large, pages }, _)) => (is_large, pages),
-                _ => (false, 1),
+                _ => (false, None),
             },
         };
         (is_large || file.len() > limits.bytes, pages)
@@ -100,7 +100,7 @@ enum Request {
 
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    Header { is_large: bool, pages: u32 },
+    Header { is_large: bool, pages: Option<u32> },
     Rendered(Facts),
     Failed(String),
 }
@@ -145,13 +145,15 @@ impl Work for Render {
 fn header(file: &[u8], max_pixels: u64) -> Reply {
     // Memory is reserved between the header and the pixels.
     let decode = Decode { max_pixels, needed: u32::MAX, page: 0, reserve: &mut |_| Err(DecodeError::Cancelled) };
-    let is_large = matches!(decode.run(file), Err(DecodeError::TooLarge { .. }));
+    let ended = decode.run(file).err();
+    let is_large = matches!(ended, Some(DecodeError::TooLarge { .. }));
+    let is_readable = is_large || ended == Some(DecodeError::Cancelled);
     let pages = match detect_format(file) {
         Ok(Format::Tiff) => tiff::page(file, 0).map(|(_, count)| count),
         Ok(Format::Dicom) => catch_panic(|| dicom::frames(file)).flatten(),
-        _ => None,
+        _ => Some(1),
     };
-    Reply::Header { is_large, pages: pages.unwrap_or(1) }
+    Reply::Header { is_large, pages: pages.filter(|pages| is_readable || *pages == 0) }
 }
 
 fn smaller(picture: &Picture, limits: RenditionLimits) -> Result<Vec<u8>, String> {

@@ -88,10 +88,9 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
     }
     match failure {
         Failure::NotStarted(_) => ApiError::new(Reason::Internal, format!("a process for decoding pictures {failure}")),
-        Failure::Crashed(_) => ApiError::new(
-            Reason::UnsupportedPicture,
-            format!("the decoder of this picture {failure}; convert the picture to JPEG or PNG"),
-        ),
+        Failure::Crashed(_) => {
+            ApiError::new(Reason::UnsupportedPicture, format!("the decoder of this picture {failure}"))
+        }
         Failure::TooSlow => {
             let seconds = time_limit.as_secs_f32();
             let message = format!(

@@ -42,15 +42,6 @@ impl Expiry {
     pub fn includes(&self, attributes: &BTreeMap<String, AttributeValue>) -> bool {
         matches(&self.filter(), attributes)
     }
-
-    /// As [`Expiry::includes`], for an image as clients get it.
-    pub fn includes_image(&self, image: &omma_proto::v1::Image) -> bool {
-        self.includes(if image.attributes.contains_key(&self.attribute) {
-            &image.attributes
-        } else {
-            &image.file_attributes
-        })
-    }
 }
 
 impl ImageState {

@@ -1,12 +1,13 @@
 //! Collects the neighbours in an archive that belong together, and hands on their pictures with what the others say.
 
+use std::collections::HashMap;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use omma_client::attributes::{boolean, float, integer, string, strings};
 use omma_client::proto::AttributeValue;
 use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::attributes::Attributes;
 use crate::ids::id_of_member;
@@ -31,26 +32,26 @@ pub(super) struct Sample<'a> {
     /// The path of its members, up to the first dot of their names.
     key: String,
     pictures: Vec<(String, Part)>,
-    own: Attributes,
-    /// The names of sidecars, and what they say.
-    sidecars: Vec<(String, Attributes)>,
+    /// The other members: their paths without the last extension, and what they say.
+    descriptions: Vec<(PathBuf, Attributes)>,
+    /// What the sidecars of the whole archive say, by their paths.
+    sidecars: HashMap<PathBuf, Attributes>,
 }
 
 impl<'a> Sample<'a> {
-    pub(super) fn new(archive: &'a str, emit: Emit<'a>) -> Self {
-        Self { archive, emit, key: String::new(), pictures: Vec::new(), own: Attributes::new(), sidecars: Vec::new() }
+    pub(super) fn new(archive: &'a str, sidecars: HashMap<PathBuf, Attributes>, emit: Emit<'a>) -> Self {
+        Self { archive, emit, key: String::new(), pictures: Vec::new(), descriptions: Vec::new(), sidecars }
     }
 
     /// Reads a member, as far as it is needed. An error means that nobody wants more.
     pub(super) fn add(&mut self, name: &str, content: impl Read) -> io::Result<()> {
-        let name = name.trim_start_matches("./").trim_start_matches('/');
-        if name.split('/').any(|part| part.starts_with('.') && part != ".." || part == "__MACOSX") {
-            return self.emit(Item::LeftOut(LeftOutReason::Hidden, id_of_member(self.archive, name)));
-        }
         let start = name.rfind('/').map_or(0, |at| at + 1);
         let key = &name[..name[start..].find('.').map_or(name.len(), |at| start + at)];
         let held: u64 = self.pictures.iter().map(|(_, picture)| picture.bytes.len() as u64).sum();
-        if key != self.key || held > MAX_PICTURE_BYTES || self.pictures.len().max(self.sidecars.len()) >= MAX_PICTURES {
+        if key != self.key
+            || held > MAX_PICTURE_BYTES
+            || self.pictures.len().max(self.descriptions.len()) >= MAX_PICTURES
+        {
             self.finish()?;
             key.clone_into(&mut self.key);
         }
@@ -66,12 +67,12 @@ impl<'a> Sample<'a> {
     fn read(&mut self, name: &str, id: &str, mut content: impl Read) -> io::Result<Option<LeftOutReason>> {
         let (path, mut bytes) = (Path::new(name), Vec::new());
         let extension = extension(path);
-        if ["json", "txt", "cls", "xmp"].contains(&extension.as_str()) {
+        if self.sidecars.contains_key(path) {
+            return Ok(None);
+        }
+        if ["json", "txt", "cls"].contains(&extension.as_str()) {
             content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes)?;
-            match sidecars::parse(path, &bytes) {
-                Some(of_file) => self.sidecars.push((name.to_owned(), of_file)),
-                None => self.describe(&extension, &String::from_utf8_lossy(&bytes)),
-            }
+            self.descriptions.push((path.with_extension(""), describe(&extension, &String::from_utf8_lossy(&bytes))));
             return Ok(None);
         }
         match kind::of_content(path, || Ok(&mut content), &mut bytes)? {
@@ -87,36 +88,24 @@ impl<'a> Sample<'a> {
         Ok(None)
     }
 
-    fn describe(&mut self, extension: &str, text: &str) {
-        let named: serde_json::Map<_, _> = match extension {
-            "txt" => [("caption".to_owned(), text.trim().into())].into_iter().collect(),
-            "cls" => [("class".to_owned(), text.trim().parse::<i64>().map_or(text.trim().into(), Value::from))]
-                .into_iter()
-                .collect(),
-            _ => serde_json::from_str(text).unwrap_or_default(),
-        };
-        let is_usable = |name: &str| {
-            (1..=MAX_ATTRIBUTE_NAME_BYTES).contains(&name.len())
-                && !name.contains(char::is_control)
-                && !name.starts_with("omma.")
-        };
-        let mut listed = 0;
-        for (name, value) in named.iter().filter(|(name, _)| is_usable(name)) {
-            if self.own.len() < MAX_ATTRIBUTES || extension != "json" {
-                self.own.extend(attribute(value, &mut listed).map(|value| (name.clone(), value)));
-            }
-        }
-    }
-
     /// Hands on the pictures so far.
     pub(super) fn finish(&mut self) -> io::Result<()> {
-        let (mut own, sidecars) = (std::mem::take(&mut self.own), std::mem::take(&mut self.sidecars));
-        own.insert("archive".to_owned(), string(self.archive));
-        for (name, picture) in std::mem::take(&mut self.pictures) {
+        let (pictures, descriptions) = (std::mem::take(&mut self.pictures), std::mem::take(&mut self.descriptions));
+        let is_about = |stem: &Path, name: &str| Path::new(name) == stem || Path::new(name).with_extension("") == stem;
+        // One with the whole name of a picture is only about that one.
+        let is_common: Vec<_> =
+            descriptions.iter().map(|(stem, _)| pictures.iter().all(|(name, _)| !is_about(stem, name))).collect();
+        for (name, picture) in pictures {
+            let its = descriptions
+                .iter()
+                .zip(&is_common)
+                .filter(|((stem, _), is_common)| **is_common || is_about(stem, &name));
+            let mut own: Attributes =
+                its.flat_map(|((_, attributes), _)| attributes.clone()).take(MAX_ATTRIBUTES + 2).collect();
+            own.insert("archive".to_owned(), string(self.archive));
             let candidates = sidecars::candidates(Path::new(&name));
-            let its = sidecars.iter().filter(|(name, _)| candidates.iter().any(|path| path == Path::new(name)));
-            let of_file = its.flat_map(|(_, of_file)| of_file.clone()).collect();
-            self.emit(Item::Part(Part { own: own.clone(), of_file, ..picture }))?;
+            let of_file = candidates.iter().filter_map(|path| self.sidecars.get(path)).flat_map(Clone::clone).collect();
+            self.emit(Item::Part(Part { own, of_file, ..picture }))?;
         }
         Ok(())
     }
@@ -124,6 +113,26 @@ impl<'a> Sample<'a> {
     fn emit(&mut self, item: Item) -> io::Result<()> {
         (self.emit)(item).map_err(io::Error::other)
     }
+}
+
+/// The attributes in a file with this extension.
+fn describe(extension: &str, text: &str) -> Attributes {
+    let (text, mut listed) = (text.trim(), 0);
+    let named = match extension {
+        "txt" => Map::from_iter([("caption".to_owned(), text.into())]),
+        "cls" => Map::from_iter([("class".to_owned(), text.parse::<i64>().map_or(text.into(), Value::from))]),
+        _ => serde_json::from_str(text).unwrap_or_default(),
+    };
+    let is_usable = |name: &str| {
+        // img2dataset copies all Exif data into one text, with the place.
+        let is_left_out = name.contains(char::is_control) || name.starts_with("omma.") || name == "exif";
+        (1..=MAX_ATTRIBUTE_NAME_BYTES).contains(&name.len()) && !is_left_out
+    };
+    let usable = named.iter().filter(|(name, _)| is_usable(name));
+    usable
+        .filter_map(|(name, value)| Some((name.clone(), attribute(value, &mut listed)?)))
+        .take(MAX_ATTRIBUTES)
+        .collect()
 }
 
 /// Long texts and lists are cut. Nulls, objects and other lists are no attributes. `listed` counts the strings of lists.

@@ -18,6 +18,8 @@ const TOLD: [(&str, Tag); 3] =
     [("modality", Tag(0x0008, 0x0060)), ("body_part", Tag(0x0018, 0x0015)), ("series", Tag(0x0020, 0x000E))];
 const PHOTOMETRIC: Tag = Tag(0x0028, 0x0004);
 const FRAMES: Tag = Tag(0x0028, 0x0008);
+const PRESENTATION: Tag = Tag(0x2050, 0x0020);
+const PIXELS: Tag = Tag(0x7FE0, 0x0010);
 const ROWS: Tag = Tag(0x0028, 0x0010);
 const COLUMNS: Tag = Tag(0x0028, 0x0011);
 /// The transfer syntax whose decoder leaves the colours as they are stored.
@@ -30,14 +32,20 @@ const BYTES_PER_PIXEL: u64 = 24;
 impl Decode<'_> {
     pub(crate) fn dicom(&mut self, picture: &[u8]) -> Result<Decoded, DecodeError> {
         // The library's messages may quote the file, and so the patient.
-        let file =
-            dicom_object::from_reader(&picture[128..]).map_err(|_| unreadable("DICOM", "its tags are unusual"))?;
+        let file = dicom_object::from_reader(&picture[128..])
+            .map_err(|_| unreadable("DICOM", "it is cut off, or its tags are unusual"))?;
         let number = |tag| file.get(tag)?.to_int::<u32>().ok();
         let size = number(COLUMNS).zip(number(ROWS)).ok_or_else(|| unreadable("DICOM", "the file has no picture"))?;
         self.check_size(Format::Dicom, size)?;
         (self.reserve)(area(size) * BYTES_PER_PIXEL + picture.len() as u64)?;
-        let frame = file.decode_pixel_data_frame(self.page).map_err(|error| unreadable("DICOM", error))?;
-        let pixels = shown(&file, &frame).and_then(|pixels| RgbImage::from_raw(size.0, size.1, pixels));
+        let pixels = match file.get(PIXELS).and_then(|pixels| pixels.value().primitive()) {
+            // The library expects three samples for each pixel.
+            Some(all) if text(&file, PHOTOMETRIC).is_some_and(|name| name == "YBR_FULL_422") => {
+                all.to_bytes().chunks_exact(2 * area(size) as usize).nth(self.page as usize).map(from_pairs)
+            }
+            _ => shown(&file, &file.decode_pixel_data_frame(self.page).map_err(|error| unreadable("DICOM", error))?),
+        };
+        let pixels = pixels.and_then(|pixels| RgbImage::from_raw(size.0, size.1, pixels));
         let pixels = pixels.ok_or_else(|| unsupported("this kind of DICOM picture"))?;
         let mut facts: Facts = facts::pages(self.page, number(FRAMES).unwrap_or(1));
         facts.extend(TOLD.iter().filter_map(|(name, tag)| Some(((*name).to_owned(), text(&file, *tag)?.into()))));
@@ -45,9 +53,17 @@ impl Decode<'_> {
     }
 }
 
-/// The number of frames, if the file says it.
+/// The number of frames: 0 for reports and other files without a picture. `None` if the file cannot be read.
 pub(crate) fn frames(picture: &[u8]) -> Option<u32> {
-    OpenFileOptions::new().read_until(ROWS).from_reader(&picture[128..]).ok()?.get(FRAMES)?.to_int().ok()
+    let file = OpenFileOptions::new().read_until(COLUMNS).from_reader(&picture[128..]).ok()?;
+    let frames = file.get(FRAMES).and_then(|frames| frames.to_int().ok()).unwrap_or(1).max(1);
+    Some(if file.get(ROWS).is_some() { frames } else { 0 })
+}
+
+/// The pixels of a frame in which each two share their colour.
+fn from_pairs(frame: &[u8]) -> Vec<u8> {
+    let pair = |&[left, right, blue, red]: &[u8; 4]| [left, right].map(|luma| ycbcr_to_rgb([luma, blue, red]));
+    frame.as_chunks().0.iter().flat_map(pair).flatten().collect()
 }
 
 fn text(file: &DefaultDicomObject, tag: Tag) -> Option<String> {
@@ -66,8 +82,9 @@ fn shown(file: &DefaultDicomObject, frame: &DecodedPixelData<'_>) -> Option<Vec<
             Some(samples.into_iter().flat_map(colour).collect())
         }
         (photometric, 1) => {
-            let (gray, is_negative) =
-                (window(frame, &samples)?, *photometric == PhotometricInterpretation::Monochrome1);
+            let gray = window(frame, &samples)?;
+            let is_negative = *photometric == PhotometricInterpretation::Monochrome1
+                || text(file, PRESENTATION).is_some_and(|shape| shape == "INVERSE");
             let byte = |sample| (255.0 * if is_negative { 1.0 - gray(sample) } else { gray(sample) }).round() as u8;
             Some(samples.iter().flat_map(|sample| [byte(*sample); 3]).collect())
         }

@@ -8,7 +8,7 @@ use tiff::decoder::{ChunkType, Decoder};
 use tiff::tags::{CompressionMethod, Tag};
 
 use super::jpeg::{End, Markers};
-use super::tiff_directory::{COMPRESSION, Tiff};
+use super::tiff_directory::{COMPRESSION, STRIP_BYTES, STRIPS, Tiff};
 use crate::decode::{MAX_SIDE, TRUNCATED};
 use crate::error::{DecodeError, damaged, unsupported};
 
@@ -94,6 +94,23 @@ fn check_jpegs(
         largest = largest.max(area * 4 + markers.extra_bytes(markers.size) + whole.len() as u64);
     }
     Ok(largest)
+}
+
+/// Faxes have the bits of each byte in the reverse order, which the decoder ignores. TIFF 6.0, section 8.
+pub(crate) fn in_usual_bit_order(picture: &[u8]) -> Cow<'_, [u8]> {
+    const FILL_ORDER: u16 = 266;
+    let first = Tiff::of(picture).and_then(|tiff| tiff.directories().first().copied());
+    let is_jpeg = |compression| matches!(compression, Some(6 | 7));
+    let Some(first) = first.filter(|first| first.number(FILL_ORDER) == Some(2) && !is_jpeg(first.number(COMPRESSION)))
+    else {
+        return Cow::Borrowed(picture);
+    };
+    let mut usual = picture.to_vec();
+    for (start, length) in first.numbers(STRIPS).zip(first.numbers(STRIP_BYTES)) {
+        let strip = usual.iter_mut().zip(picture).skip(start as usize).take(length as usize);
+        strip.for_each(|(byte, stored)| *byte = stored.reverse_bits());
+    }
+    Cow::Owned(usual)
 }
 
 /// The JPEG in a TIFF with old-style JPEG compression, which may store it in one piece beside the strips. TIFF 6.0,

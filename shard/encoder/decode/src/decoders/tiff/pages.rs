@@ -46,9 +46,9 @@ impl Layout<'_> {
     /// The offsets of their directories; at most one more than [`MAX_PAGES`].
     fn pages(&self) -> Vec<u64> {
         let (mut pages, mut seen, mut next) = (Vec::new(), HashSet::new(), self.number(self.width, self.width));
-        while let Some(at) = next.filter(|at| *at != 0 && pages.len() <= MAX_PAGES as usize && seen.insert(*at))
-            && let Some((is_page, successor)) = self.directory(at)
-        {
+        while let Some(at) = next.filter(|at| *at != 0 && pages.len() <= MAX_PAGES as usize && seen.insert(*at)) {
+            // That of a file that is cut off counts, so that its decoder reports it.
+            let (is_page, successor) = self.directory(at).unwrap_or((true, None));
             pages.extend(is_page.then_some(at));
             next = successor;
         }
@@ -59,12 +59,13 @@ impl Layout<'_> {
     fn directory(&self, at: u64) -> Option<(bool, Option<u64>)> {
         let (at, count_bytes, entry_bytes) =
             (usize::try_from(at).ok()?, if self.width == 8 { 8 } else { 2 }, 4 + 2 * self.width);
-        let count = usize::try_from(self.number(at, count_bytes)?).ok().filter(|count| *count > 0)?;
+        let count = usize::try_from(self.number(at, count_bytes)?).ok()?;
         let first = at + count_bytes;
         let end = count.checked_mul(entry_bytes)?.checked_add(first).filter(|end| *end <= self.tiff.len())?;
         // Tags ascend, and this is the least one.
-        let kind = if self.number(first, 2)? == SUBFILE_TYPE { self.number(first + 4 + self.width, 4)? } else { 0 };
-        Some((kind & NO_PAGE == 0, self.number(end, self.width)))
+        let kind =
+            if self.number(first, 2) == Some(SUBFILE_TYPE) { self.number(first + 4 + self.width, 4)? } else { 0 };
+        Some((count > 0 && kind & NO_PAGE == 0, self.number(end, self.width)))
     }
 }
 
@@ -86,6 +87,12 @@ mod tests {
         let width =
             |n| page(&file, n).map(|(page, count)| (Tiff::of(&page).unwrap().directories()[0].number(256), count));
         assert_eq!([0, 1, 2].map(width), [Some((Some(10), 2)), Some((Some(12), 2)), None]);
+    }
+
+    #[test]
+    fn a_lost_directory_is_a_page() {
+        let file = tiff(&[], &[&[(256, 1)], &[(256, 2)], &[(256, 3)]]);
+        assert_eq!(page(&file[..30], 0).unwrap().1, 2);
     }
 
     proptest! {
