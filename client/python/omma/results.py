@@ -74,7 +74,8 @@ class Hit:
     @staticmethod
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
-        return Hit(hit.id, hit.score, attributes_from_proto(hit.attributes), relevance, attributes_from_proto(hit.file_attributes))
+        own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
+        return Hit(hit.id, hit.score, own, relevance, of_file)
 
 
 @dataclass(frozen=True)

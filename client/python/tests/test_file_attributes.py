@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import io
-from datetime import datetime, timezone
+from datetime import UTC, datetime
+
+from PIL import Image
 
 import omma
-from PIL import Image
 
 
 def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client) -> None:
@@ -19,7 +20,8 @@ def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client)
     try:
         photos.put("a", file.getvalue(), camera="mine")
         (hit,) = photos.search(file.getvalue(), where="taken >= 2024-01-01 and place within 1 km of (-33.86, 151.2)")
-        assert (hit.attributes, hit.file_attributes["camera"], hit["camera"]) == ({"camera": "mine"}, "Apple iPhone 15", "mine")
-        assert photos.get("a")["taken"] == datetime(2024, 5, 1, 12, 30, tzinfo=timezone.utc) and photos.info().keep_places
+        assert (hit.attributes, hit["camera"]) == ({"camera": "mine"}, "mine")
+        assert hit.file_attributes["camera"] == "Apple iPhone 15"
+        assert photos.get("a")["taken"] == datetime(2024, 5, 1, 12, 30, tzinfo=UTC) and photos.info().keep_places
     finally:
         db.delete_collection(photos.name)

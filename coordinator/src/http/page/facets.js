@@ -67,7 +67,7 @@ function choices({ name, values = [] }, word) {
     return values.filter(({ value }) => readable(value).toLowerCase().includes(word)).map(equal).sort(by(word)).slice(0, FEW);
   }
   const { value: first, image_count: most } = values[0] ?? {};
-  if (values.length < 2 || (most === 1 && typeof first === 'string')) return [];
+  if (values.length < 2 || (most === 1 && typeof first === 'string' && !OF_FILE.includes(name))) return [];
   if (name === 'year' && typeof first === 'number') return values.toSorted((a, b) => b.value - a.value).slice(0, 3 * FEW).map(equal);
   if (typeof first === 'string' || (values.length <= FEW && !first.time)) {
     return values.slice(0, FEW).map(equal);

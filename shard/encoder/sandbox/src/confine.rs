@@ -15,6 +15,8 @@ pub(crate) use seccomp::confine;
 pub(crate) fn detach(name: &str) {
     // A crash must not write somebody's picture to the disk.
     let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+    // If the machine runs out of memory, Linux should end this process rather than its parent.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
     // SAFETY: nothing else runs yet, so nothing owns a descriptor or expects a signal. The name outlives its call.
     unsafe {
         // Terminals and service managers send these to all processes, while the parent still finishes its requests.
