@@ -229,7 +229,9 @@ def _scale_if_too_large(data: bytes) -> bytes:
         picture = ImageOps.exif_transpose(picture).convert("RGB")
         picture.thumbnail(_scaled_size(*picture.size))
         file = io.BytesIO()
-        picture.save(file, "JPEG", quality=90)
+        # The server reads time, camera and keywords from these. Each must fit into one segment of a JPEG.
+        known = {name: picture.info[name] for name in ("exif", "xmp") if 0 < len(picture.info.get(name) or b"") < 65_000}
+        picture.save(file, "JPEG", quality=90, **known)
         return file.getvalue()
     except (OSError, ValueError, Image.DecompressionBombError):
         return data

@@ -114,8 +114,11 @@ def test_wrong_sources_say_what_to_pass(name: str) -> None:
 
 def test_large_pictures_are_scaled_down() -> None:
     noise = np.random.default_rng(1).integers(0, 256, (2600, 2600, 3), np.uint8)
-    data = _pictures.to_content(jpeg(noise, quality=100) + bytes(12 << 20))
+    exif = Image.Exif()
+    exif[0x0110], exif[0x0112] = "Box", 6
+    data = _pictures.to_content(jpeg(noise, quality=100, exif=exif) + bytes(12 << 20))
     assert isinstance(data, bytes) and Image.open(io.BytesIO(data)).size == (1024, 1024)
+    assert dict(Image.open(io.BytesIO(data)).getexif()) == {0x0110: "Box"}, "it is upright, and still knows its camera"
 
 
 WRONG_ARGUMENTS: dict[str, tuple[Callable[[Any], Any], str]] = {
