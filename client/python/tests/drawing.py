@@ -20,8 +20,8 @@ def draw(seed: int, height: int = 96, width: int = 128) -> NDArray[np.uint8]:
     return picture
 
 
-def jpeg(picture: NDArray[np.uint8], quality: int = 85) -> bytes:
+def jpeg(picture: NDArray[np.uint8], quality: int = 85, exif: bytes = b"") -> bytes:
     """Encodes a picture."""
     file = io.BytesIO()
-    Image.fromarray(picture).save(file, "JPEG", quality=quality)
+    Image.fromarray(picture).save(file, "JPEG", quality=quality, exif=exif)
     return file.getvalue()

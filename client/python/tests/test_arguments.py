@@ -116,7 +116,7 @@ def test_large_pictures_are_scaled_down() -> None:
     noise = np.random.default_rng(1).integers(0, 256, (2600, 2600, 3), np.uint8)
     exif = Image.Exif()
     exif[0x0110], exif[0x0112] = "Box", 6
-    data = _pictures.to_content(jpeg(noise, quality=100, exif=exif) + bytes(12 << 20))
+    data = _pictures.to_content(jpeg(noise, quality=100, exif=exif.tobytes()) + bytes(12 << 20))
     assert isinstance(data, bytes) and Image.open(io.BytesIO(data)).size == (1024, 1024)
     assert dict(Image.open(io.BytesIO(data)).getexif()) == {0x0110: "Box"}, "it is upright, and still knows its camera"
 

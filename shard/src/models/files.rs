@@ -40,6 +40,8 @@ struct State {
     /// The finished files, and until when each is kept although no model has it.
     finished: HashMap<Digest, Option<Instant>>,
     partial: HashMap<Digest, Partial>,
+    /// The files of the cluster's models at the last sweep.
+    listed: HashSet<Digest>,
 }
 
 struct Partial {
@@ -122,7 +124,9 @@ impl ModelFiles {
         }
         let folder = self.folder("files").map_err(failed)?;
         partial.file.persist(self.path(digest)).map_err(|refused| failed(refused.error))?;
-        state.finished.insert(digest, Some(now + KEEP_UNUSED));
+        // Its model may be dropped before the next sweep.
+        let keep_until = (!state.listed.contains(&digest)).then_some(now + KEEP_UNUSED);
+        state.finished.insert(digest, keep_until);
         for folder in folder.ancestors().take(3) {
             File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)?;
         }
@@ -175,6 +179,7 @@ impl ModelFiles {
     pub(super) fn sweep(&self, listed: &HashSet<Digest>, prepared: &HashSet<Digest>, now: Instant) {
         let mut state = self.state.lock();
         state.partial.retain(|_, file| now < file.last_data + KEEP_UNUSED);
+        state.listed.clone_from(listed);
         state.finished.retain(|digest, keep_until| {
             if listed.contains(digest) {
                 *keep_until = None;

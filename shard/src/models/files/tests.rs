@@ -81,3 +81,13 @@ fn files_of_dropped_models_go_at_once_and_unused_ones_after_an_hour() {
     files.sweep(&[stay].into(), &[prepared].into(), now + KEEP_UNUSED);
     assert_eq!((left(), count(&folder, "partial")), ([true, false, true, false], 0));
 }
+
+#[test]
+fn a_file_that_arrives_just_before_its_model_is_dropped_goes_at_once() {
+    let folder = TempDir::new().unwrap();
+    let (files, none, now) = (open(&folder), HashSet::new(), Instant::now());
+    files.sweep(&[digest(b"late")].into(), &none, now);
+    files.store(&part(b"late", 0..4)).unwrap();
+    files.sweep(&none, &none, now);
+    assert!(!files.has(digest(b"late"), 4));
+}
