@@ -8,7 +8,8 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::args::Global;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, get, index, jobs, keys, list, model, search, serve, status,
+    Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, list, model, search, serve,
+    status,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::Output;
@@ -63,6 +64,10 @@ pub(crate) enum Command {
     Index(Box<omma_sync::Options>),
     /// Find the images that look most like a picture, or match words
     Search(search::SearchArgs),
+    /// Find the duplicates of a collection, and decide about them; no file is ever touched
+    ///
+    /// A job of the cluster puts them into groups, and proposes which to keep. Later runs look only at what is new.
+    Duplicates(duplicates::DuplicatesArgs),
     /// Show what a cluster does: add pictures, search, kill a node, keep searching
     Demo(demo::DemoArgs),
     /// Show nodes, models, shard groups, their leaders, and whether replicas agree
@@ -132,6 +137,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Demo(args) => demo::run(&context, args).await,
         Command::Index(args) => index::run(&context, *args).await,
         Command::Search(args) => search::run(&context, args).await,
+        Command::Duplicates(args) => duplicates::run(&context, args).await,
         Command::List(args) => list::run(&context, args).await,
         Command::Count(args) => list::count(&context, args).await,
         Command::Get(args) => get::run(&context, args).await,

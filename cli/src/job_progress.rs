@@ -81,6 +81,9 @@ fn obstacle(job: &Job) -> Option<String> {
 
 /// "1,200 of 5,000 images, 35/s, 2 min left"
 fn progress_line(job: &Job) -> String {
+    if job.kind() == JobKind::FindDuplicates && job.remaining_count == 0 && job.done_count > 0 {
+        return "forming the groups".into();
+    }
     let all = count(job.done_count + job.remaining_count, "image", "images");
     let parts = [Some(format!("{} of {all}", thousands(job.done_count))), rate(job)];
     parts.into_iter().chain([time_left(job).map(|time| time + " left")]).flatten().collect::<Vec<_>>().join(", ")
@@ -114,6 +117,13 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
             let for_words = answer.ok().and_then(|answer| answer.vectors.into_iter().next());
             Ok(filled(job, &omma.get_collection(&job.collection).await?, for_words))
         }
+        (_, JobKind::FindDuplicates) => Ok(match job.skipped_count {
+            0 => format!("Looked at {done}: all that were new or changed."),
+            skipped => format!(
+                "Looked at {done}: all that were new or changed. Of {} without a thumbnail, only identical ones are found.",
+                thousands(skipped)
+            ),
+        }),
         _ => Ok(format!("Deleted {done}.")),
     }
 }

@@ -8,6 +8,7 @@ use omma_proto::v1::SessionToken;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
+use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
@@ -123,6 +124,11 @@ impl Omma {
 
     pub(crate) fn collections(&self) -> CollectionServiceClient<AuthenticatedChannel> {
         CollectionServiceClient::new(self.link.clone()).max_decoding_message_size(self.settings.max_message_bytes)
+    }
+
+    pub(crate) fn duplicates(&self) -> DuplicateServiceClient<AuthenticatedChannel> {
+        let most = self.settings.max_message_bytes;
+        DuplicateServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
     }
 
     pub(crate) fn images(&self) -> ImageServiceClient<AuthenticatedChannel> {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use omma_proto::v1::{
-    BatchGetImagesRequest, Consistency, DeleteImagesRequest, Embedding, GetImageRequest, Image, NewImage, PutEffect,
-    PutImagesRequest, PutResult, new_image::Content,
+    BatchGetImagesRequest, Consistency, DeleteImagesRequest, Embedding, FoundCopy, GetImageRequest, Image, NewImage,
+    PutEffect, PutImagesRequest, PutResult, new_image::Content,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -51,6 +51,8 @@ pub struct PutOutcome {
     pub id: String,
     /// What happened to the image, or why it was not stored.
     pub result: Result<PutEffect, ClientError>,
+    /// Its copies that were stored already, if the image has asked with `find_copies`.
+    pub copies: Vec<FoundCopy>,
 }
 
 impl PutOutcome {
@@ -59,7 +61,7 @@ impl PutOutcome {
             Some(error) => Err(error),
             None => Ok(result.effect()),
         };
-        Self { id: result.id, result: outcome }
+        Self { id: result.id, result: outcome, copies: result.copies }
     }
 }
 

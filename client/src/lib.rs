@@ -29,6 +29,7 @@ mod call;
 mod cluster;
 mod collections;
 mod connect;
+mod duplicates;
 mod error;
 mod images;
 mod ingest;

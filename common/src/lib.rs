@@ -10,6 +10,7 @@
 pub mod admin;
 pub mod cache;
 pub mod deadline;
+pub mod duplicates;
 pub mod error;
 #[cfg(feature = "server")]
 pub mod fair;

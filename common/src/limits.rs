@@ -41,6 +41,12 @@ pub const DEFAULT_K: u32 = 10;
 pub const MAX_PUT_IMAGES: usize = 256;
 /// Most ids of one request that gets or deletes images.
 pub const MAX_IDS: usize = 1000;
+/// Most copies that are returned or stored for one picture.
+pub const MAX_COPIES: usize = 16;
+/// Most images of a group of duplicates. Further ones form another group.
+pub const MAX_GROUP_IMAGES: usize = 1000;
+/// Most decisions that one image is no duplicate of others.
+pub const MAX_SEPARATIONS: usize = 256;
 /// Most queries of one batch.
 pub const MAX_QUERIES: usize = 64;
 /// Deepest nesting of a filter.

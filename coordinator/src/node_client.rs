@@ -139,6 +139,7 @@ requests! {
         Read search_group(SearchGroupRequest.header) -> SearchGroupResponse;
         Read list_group(ListGroupRequest.header) -> ListGroupResponse;
         Read count_group(CountGroupRequest.header) -> CountGroupResponse;
+        Read find_copies(FindCopiesRequest.header) -> FindCopiesResponse;
         Read begin_group_backup(BeginGroupBackupRequest.header) -> BeginGroupBackupResponse;
         Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;
         Read encode_picture(EncodePictureRequest) -> EncodePictureResponse;

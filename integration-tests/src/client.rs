@@ -85,7 +85,8 @@ impl Client {
         Ok(Self { channel, credentials: Credentials(Some(format!("Bearer {key}").parse()?)) })
     }
 
-    fn link(&self) -> Link {
+    /// A connection with this client's credentials, for any service.
+    pub fn link(&self) -> Link {
         InterceptedService::new(self.channel(), self.credentials.clone())
     }
 

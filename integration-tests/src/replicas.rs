@@ -110,10 +110,8 @@ async fn held_by(
             header: Some(header.clone()),
             ids: batch.iter().map(|&id| id.clone()).collect(),
             include_embedding: true,
-            include_thumbnail: false,
             consistency: Consistency::Any.into(),
-            min_applied_index: 0,
-            client: 0,
+            ..GetImagesRequest::default()
         };
         let answer = client.get_images(request).await.with_context(|| format!("asking shard node {node}"))?;
         for image in answer.into_inner().images {

@@ -71,14 +71,18 @@ fn table(jobs: &[Job]) -> String {
         table.row([
             job_id.to_string(),
             collection.clone(),
-            if job.kind() == JobKind::FillVector { format!("fill {vector}") } else { "delete by filter".into() },
+            match job.kind() {
+                JobKind::FillVector => format!("fill {vector}"),
+                JobKind::FindDuplicates => "find duplicates".into(),
+                _ => "delete by filter".into(),
+            },
             json::name(job.state()),
             thousands(job.done_count),
             if has_ended { String::new() } else { thousands(job.remaining_count) },
             rate(job).unwrap_or_default(),
             time_left(job).unwrap_or_default(),
         ]);
-        if !has_ended && job.skipped_count > 0 {
+        if !has_ended && job.skipped_count > 0 && job.kind() == JobKind::FillVector {
             let skipped = thousands(job.skipped_count);
             notes +=
                 &format!("\nJob {job_id} needs pictures that have no thumbnail ({skipped}): run `omma index` again.");

@@ -5,6 +5,7 @@ pub(crate) mod certs;
 pub(crate) mod cluster;
 pub(crate) mod collection;
 pub(crate) mod delete;
+pub(crate) mod duplicates;
 pub(crate) mod get;
 pub(crate) mod index;
 pub(crate) mod jobs;

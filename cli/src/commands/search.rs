@@ -16,7 +16,7 @@ use omma_common::models::SENTENCES_ADVICE;
 use omma_sync::{Limits, scale_to_fit};
 use serde_json::json;
 
-use super::{Context, nothing_found};
+use super::{Context, duplicates, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::table::Table;
@@ -56,6 +56,17 @@ pub(crate) struct SearchArgs {
     #[arg(long, value_name = "HITS", default_value_t = 1, requires = "group_by",
           value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     group_size: u32,
+    /// Return only the best hit of each group that `omma duplicates` has found.
+    #[arg(long, conflicts_with = "group_by")]
+    distinct: bool,
+    /// Also find the duplicates that are hidden.
+    #[arg(long)]
+    hidden: bool,
+    /// Return the copies of one picture or stored image, and say what kind each is. A second look at the pictures decides,
+    /// not the score.
+    #[arg(long, conflicts_with_all = ["vectors", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
+                                      "distinct", "filter", "consistency", "allow_partial"])]
+    copies: bool,
     /// Only images whose attributes satisfy this filter, such as "colour = 'red' and price < 10"; see below.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
@@ -119,7 +130,12 @@ fn filters() -> String {
 pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliError> {
     let mut parts = read_parts(args.target).await?;
     fit(&mut parts, Limits::default()).await;
+    if args.copies {
+        return duplicates::search_copies(context, &args.within.collection, parts).await;
+    }
     let mut query = Query {
+        distinct: args.distinct,
+        include_hidden: args.hidden,
         min_score: args.min_score,
         min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
         accuracy: args.accuracy,

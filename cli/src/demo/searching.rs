@@ -60,13 +60,13 @@ pub(super) async fn search_copies(
 }
 
 /// Up to `wanted` of `count` indexes, evenly spread.
-fn spread(count: usize, wanted: usize) -> Vec<usize> {
+pub(super) fn spread(count: usize, wanted: usize) -> Vec<usize> {
     let n = wanted.min(count);
     (0..n).map(|i| (2 * i + 1) * count / (2 * n)).collect()
 }
 
 /// The altered picture as a file, and its thumbnail.
-async fn prepare(original: &PictureFile, transform: &'static Transform) -> Option<(Vec<u8>, Vec<u8>)> {
+pub(super) async fn prepare(original: &PictureFile, transform: &'static Transform) -> Option<(Vec<u8>, Vec<u8>)> {
     let path = original.path.clone();
     let altering = tokio::task::spawn_blocking(move || {
         let altered = transform.encode(&open(&path)?)?;

@@ -22,8 +22,10 @@ from omma._settings import Consistency
 from omma._sources import Source
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
+from omma._sync._duplicates import CopiesIn, Duplicates
 from omma._sync._jobs import Jobs
 from omma._sync._models import CollectionModels
+from omma._sync._writes import CollectionWrites
 from omma.errors import OmmaError
 from omma.results import Hit, Hits, Image, Images, Job, Report
 
@@ -37,7 +39,10 @@ __all__ = [
     "Client",
     "Collection",
     "CollectionModels",
+    "CollectionWrites",
     "Consistency",
+    "CopiesIn",
+    "Duplicates",
     "Hit",
     "Hits",
     "Image",

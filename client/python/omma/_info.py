@@ -137,9 +137,10 @@ class Job:
     id: int
     collection: str
     kind: str
-    """`fill_vector` computes the embeddings of a model from the thumbnails; `delete_matching` deletes by filter."""
+    """`fill_vector` computes the embeddings of a model from the thumbnails; `delete_matching` deletes by filter;
+    `find_duplicates` puts duplicates into groups."""
     model: str
-    """The model that the job is for; empty for deletions."""
+    """The model that the job is for; empty for other kinds than `fill_vector`."""
     state: str
     """`running`, `paused`, `waiting`, `done` or `cancelled`. A waiting job has done all that it can for now, and goes on by
     itself: it waits for the pictures of skipped images, or follows the writes for a model in the background."""
@@ -165,7 +166,8 @@ class Job:
         return self.done / total if total and self.state != "done" else float(self.state in ("done", "waiting"))
 
     def __repr__(self) -> str:
-        what = f"{self.model} for {self.collection}" if self.model else f"deletion in {self.collection}"
+        work = "duplicates" if self.kind == "find_duplicates" else "deletion"
+        what = f"{self.model} for {self.collection}" if self.model else f"{work} in {self.collection}"
         facts = [
             self.state,
             f"{self.done:,} of {self.done + self.remaining + self.skipped:,} images",

@@ -8,7 +8,6 @@ old request ids, so that each takes effect once. The Rust client works in the sa
 from __future__ import annotations
 
 import dataclasses
-import logging
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -20,25 +19,17 @@ from blake3 import blake3
 from google.protobuf.message import Message
 
 from omma import _pictures, _sources, errors
+from omma._outage import FATAL_REASONS, MAX_FIRST_OUTAGE, MAX_OUTAGE, RESPONSE_TIMEOUT, Outage, refusal_delay
 from omma._progress import ProgressLine, ingest_line
 from omma._proto import api_pb2 as pb
 from omma._session import Session
-from omma._settings import Backoff, Settings, retry_delay
+from omma._settings import Settings
 from omma._sync._connection import Connection
 from omma._window import Entry, Window
-from omma.results import EFFECTS, Failure, Report
+from omma.results import EFFECTS, Copy, Failure, Report
 
 _Response = TypeVar("_Response", bound=Message)
 
-_LOG = logging.getLogger("omma")
-# Seconds during which failed lookups and broken streams are repeated. The server may restart in the meantime.
-_MAX_OUTAGE = 120.0
-# The same for the first call: if there is no server, the caller should soon know.
-_MAX_FIRST_OUTAGE = 2.0
-# Seconds until an outage is logged.
-_QUIET_OUTAGE = 3.0
-# Seconds without any answer after which a stream counts as broken. Also how long a refused image is sent again.
-_RESPONSE_TIMEOUT = 60.0
 # Seconds for a single lookup.
 _LOOKUP_TIMEOUT = 40.0
 # Most images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
@@ -49,19 +40,6 @@ _MAX_LOOKUPS = 20
 _CONFLICT = (
     "the collection has another picture under this id, maybe of another folder: prefix= keeps both, and replace=True "
     "replaces it"
-)
-
-# Errors that all following images would get, too.
-_FATAL_REASONS = frozenset(
-    {
-        "DISK_FULL",
-        "UNAUTHENTICATED",
-        "PERMISSION_DENIED",
-        "COLLECTION_NOT_FOUND",
-        "COLLECTION_DELETING",
-        "VECTOR_SPACE_MISMATCH",
-        "NO_ENCODER",
-    }
 )
 
 
@@ -80,6 +58,7 @@ class Ingest:
         replace_attributes: bool,
         replace: bool = False,
         reencode: bool = False,
+        find_copies: bool = False,
         progress: bool | None,
     ) -> None:
         if not (attributes is None or callable(attributes)):
@@ -88,7 +67,7 @@ class Ingest:
         self._connection, self._session, self._collection = Connection(settings, session), session, collection
         self._server = settings.server
         self._source, self._prefix, self._attributes = _sources.open_source(source), prefix, attributes
-        self._replace_attributes, self._reencode = replace_attributes, reencode
+        self._replace_attributes, self._reencode, self._find_copies = replace_attributes, reencode, find_copies
         self._may_replace = replace or not self._source.has_made_ids
         self._report = Report(skipped=self._source.skipped)
         self._progress, self._describe = ProgressLine(progress), partial(ingest_line, self._report, self._source.total)
@@ -97,7 +76,7 @@ class Ingest:
         self._lock = threading.RLock()
         self._window_drained, self._images_read = threading.Condition(self._lock), threading.Condition(self._lock)
         self._work_changed = threading.Condition(self._lock)
-        self._window, self._outage = Window(), _Outage()
+        self._window, self._outage = Window(), Outage()
         # Why the ingest ends early.
         self._error: BaseException | None = None
         self._call: Any = None
@@ -116,7 +95,7 @@ class Ingest:
                 thread.start()
             # The ingest stays with this collection, whatever happens to an alias.
             request = pb.GetCollectionRequest(name=self._collection)
-            found = self._ask("CollectionService/GetCollection", request, pb.GetCollectionResponse, _MAX_FIRST_OUTAGE)
+            found = self._ask("CollectionService/GetCollection", request, pb.GetCollectionResponse, MAX_FIRST_OUTAGE)
             self._collection = found.collection.name
             for item in self._source.items:
                 self._add(item)
@@ -165,7 +144,7 @@ class Ingest:
                 raise errors.invalid_argument(item.error, reason=item.reason)
             more = self._attributes(item.id) if self._attributes else None
             image = _pictures.new_image(image_id, item.picture, item.attributes, more)
-            image.reencode = self._reencode
+            image.reencode, image.find_copies = self._reencode, self._find_copies
         except ValueError as error:
             # InvalidArgumentError is a ValueError, too. protobuf raises others for ids that are not valid UTF-8.
             return self._add_failure(image_id.encode(errors="replace").decode(), error)
@@ -188,7 +167,7 @@ class Ingest:
         while not self._error and not condition():
             self._window_drained.wait(0.2)
             self._progress.update(self._describe)
-            is_silent = time.monotonic() - self._last_response_at > _RESPONSE_TIMEOUT
+            is_silent = time.monotonic() - self._last_response_at > RESPONSE_TIMEOUT
             if self._call and self._window.unanswered and is_silent:
                 self._last_response_at = time.monotonic()
                 self._call.cancel()
@@ -261,7 +240,7 @@ class Ingest:
     def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
         """Returns the stored images by id."""
         request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
-        response = self._ask("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, _MAX_OUTAGE)
+        response = self._ask("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE)
         return {image.id: image for image in response.images}
 
     def _ask(self, method: str, request: Message, response_type: type[_Response], max_outage: float) -> _Response:
@@ -351,50 +330,12 @@ class Ingest:
                 if delay is not None:
                     self._window.retry_at(entry, now + delay)
                     return self._work_changed.notify_all()
-                if error.reason in _FATAL_REASONS:
+                if error.reason in FATAL_REASONS:
                     return self._end(error)
                 self._add_failure(response.result.id, error)
             else:
                 effect = EFFECTS[response.result.effect]
                 setattr(self._report, effect, getattr(self._report, effect) + 1)
+                if response.result.copies:
+                    self._report.copies[response.result.id] = [Copy._from_proto(copy) for copy in response.result.copies]
             self._remove(entry)
-
-
-class _Outage:
-    """Decides how long calls are repeated that the server does not answer, and says once that they are."""
-
-    def __init__(self) -> None:
-        self.end()
-
-    def end(self) -> None:
-        """The server has answered."""
-        self._since: float | None = None
-        self._backoff, self._is_logged = Backoff(0.05, 2), False
-
-    def next_delay(self, error: errors.OmmaError, max_seconds: float = _MAX_OUTAGE) -> float:
-        """Returns the seconds until the next attempt, or raises the error if there is none."""
-        now = time.monotonic()
-        self._since = self._since or now
-        if now - self._since > max_seconds or not _may_pass(error):
-            raise error
-        if now - self._since > _QUIET_OUTAGE and not self._is_logged:
-            self._is_logged = True
-            _LOG.warning("%s; trying again for %.0f s", error.message, self._since + max_seconds - now)
-        return max(error.retry_after or 0, self._backoff.next_delay())
-
-
-def refusal_delay(error: errors.OmmaError, refusals: int, age: float) -> float | None:
-    """Returns the seconds until a refused image is sent again, doubled with each refusal; None if its error is final. `age`:
-    seconds since the first refusal.
-    """
-    if not _may_pass(error):
-        return None
-    delay = min(max(error.retry_after or 0, 0.01) * 2 ** min(refusals, 5), 2.0)
-    return delay if age + delay < _RESPONSE_TIMEOUT else None
-
-
-def _may_pass(error: errors.OmmaError) -> bool:
-    """Whether the same may succeed later. After a deadline, an image is safely sent again: it keeps its request id."""
-    if error.reason in (errors.CONNECTION_FAILED, "DEADLINE_EXCEEDED"):
-        return True
-    return error.reason not in _FATAL_REASONS and retry_delay(error) is not None

@@ -59,6 +59,8 @@ class Query(TypedDict, total=False):
     min_relevance: float
     group_by: str
     group_size: int
+    distinct: bool
+    hidden: bool
     accuracy: float
 
 
@@ -84,6 +86,8 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         group_by=pb.GroupBy(attribute=group_by, max_hits=check_number("group_size", options.get("group_size", 1), 1000))
         if group_by
         else None,
+        distinct=bool(options.get("distinct")),
+        include_hidden=bool(options.get("hidden")),
         accuracy=options.get("accuracy"),
         vectors=_to_vectors(options.get("model", ())),
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, TypeAlias
@@ -41,6 +41,11 @@ def check_ids(ids: Any) -> list[str]:
     if isinstance(ids, str) or not hasattr(ids, "__iter__"):
         raise invalid_argument(f"pass a list of ids, not {ids!r:.60}")
     return [check_text("an id", id) for id in ids]
+
+
+def flatten_ids(ids: Iterable[str | Iterable[str]]) -> list[str]:
+    """Returns one list of arguments that are ids, or lists of them. Raises InvalidArgumentError for other types."""
+    return [id for some in ids for id in ([some] if isinstance(some, str) else check_ids(some))]
 
 
 def check_number(name: str, value: Any, maximum: int) -> int:

@@ -192,7 +192,7 @@ class PreconditionError(OmmaError):
     - `NO_ENCODER`: the server has no model for this, for example none that supports text.
     - `VECTOR_SPACE_MISMATCH`: the collection has embeddings of another model, or your own.
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
-    - `IMAGE_CHANGED`: another client has written the image since it was read. See `Collection.put_if`.
+    - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `VECTOR_IN_USE`: the model is the default, and no other one is ready to take its place.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeAlias, TypeVar, overload
 
+from omma._copies import Box, Copy, CopyKind, Duplicate, DuplicateCount, DuplicateGroup, Relation
 from omma._info import CollectionInfo, Job, Model, Node, Quantization, Status
 from omma._proto import api_pb2 as pb
 from omma._values import Value, attributes_from_proto, from_proto, to_datetime
@@ -23,7 +24,13 @@ if TYPE_CHECKING:
 
 # What the API reference shows.
 __all__ = [
+    "Box",
     "CollectionInfo",
+    "Copy",
+    "CopyKind",
+    "Duplicate",
+    "DuplicateCount",
+    "DuplicateGroup",
     "Effect",
     "Facet",
     "Failure",
@@ -35,7 +42,9 @@ __all__ = [
     "Job",
     "Model",
     "Node",
+    "PutResult",
     "Quantization",
+    "Relation",
     "Report",
     "Status",
 ]
@@ -94,7 +103,7 @@ class Image:
     created: datetime | None = field(default=None, repr=False)
     """When an image with this id was first stored. None if that was before Omma kept it."""
     etag: str = field(default="", repr=False)
-    """Changes with the picture and the attributes. See `Collection.put_if`."""
+    """Changes with the picture and the attributes. See `CollectionWrites.put_if`."""
     embeddings: dict[str, Sequence[float]] = field(default_factory=dict, repr=False)
     """The embeddings of the other models by their names, if `embedding` was requested."""
     needs_picture: bool = field(default=False, repr=False)
@@ -267,6 +276,19 @@ class Facet(list[tuple[Value, int]]):
 
 
 @dataclass(frozen=True)
+class PutResult:
+    """The outcome of a put with `find_copies=True`."""
+
+    effect: Effect
+    copies: list[Copy]
+    """See `Duplicates.copies_of`. Images that are stored at the same time do not find each other."""
+
+    @staticmethod
+    def _from_proto(result: pb.PutResult) -> PutResult:
+        return PutResult(EFFECTS[result.effect], [Copy._from_proto(copy) for copy in result.copies])
+
+
+@dataclass(frozen=True)
 class Failure:
     """An image that an ingest could not store."""
 
@@ -295,6 +317,8 @@ class Report:
     skipped: int = 0
     """Files of a folder that are hidden, or not pictures."""
     seconds: float = 0.0
+    copies: dict[str, list[Copy]] = field(default_factory=dict)
+    """With `find_copies=True`: the images that have copies or other shots, by their ids. See `PutResult.copies`."""
 
     @property
     def processed(self) -> int:
@@ -305,6 +329,8 @@ class Report:
         counts = (
             f"{self.created:,} new, {self.replaced:,} replaced, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
         )
+        if self.copies:
+            counts += f", {len(self.copies):,} with copies or other shots"
         if self.skipped:
             counts += f", {self.skipped:,} other files skipped"
         failures = "".join(f"\n  {failure}" for failure in self.failed[:10])

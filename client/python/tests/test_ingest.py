@@ -18,7 +18,7 @@ import pandas
 import pytest
 
 import omma
-from omma import _folders, _ingest, _server, errors
+from omma import _folders, _ingest, _outage, _server, errors
 from omma._program import find_binary
 from omma._proto import api_pb2 as pb
 from omma._session import Session
@@ -374,8 +374,8 @@ def test_what_is_sent_again_keeps_its_request_id() -> None:
 
 def test_refusals_wait_longer_each_time_but_not_for_ever() -> None:
     error = errors.OverloadedError("full", code="RESOURCE_EXHAUSTED", reason="OVERLOADED", retry_after=0.1)
-    assert [_ingest.refusal_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
-    assert _ingest.refusal_delay(error, 0, 60) is None
-    assert _ingest.refusal_delay(errors.invalid_argument("no picture"), 0, 0) is None
+    assert [_outage.refusal_delay(error, n, 0) for n in (0, 2, 40)] == [0.1, 0.4, 2.0]
+    assert _outage.refusal_delay(error, 0, 60) is None
+    assert _outage.refusal_delay(errors.invalid_argument("no picture"), 0, 0) is None
     late = errors.DeadlineError("not encoded before the deadline", code="DEADLINE_EXCEEDED", reason="DEADLINE_EXCEEDED")
-    assert (_ingest.refusal_delay(late, 0, 0), _ingest.refusal_delay(late, 0, 60)) == (0.01, None)
+    assert (_outage.refusal_delay(late, 0, 0), _outage.refusal_delay(late, 0, 60)) == (0.01, None)

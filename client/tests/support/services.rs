@@ -35,8 +35,8 @@ fn token(state: &State) -> Option<SessionToken> {
 fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> PutResult {
     let id = image.id.clone();
     match state.store.put(collection, image, request_id) {
-        Ok(effect) => PutResult { id, effect: effect.into(), error: None },
-        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()) },
+        Ok(effect) => PutResult { id, effect: effect.into(), error: None, copies: vec![] },
+        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), copies: vec![] },
     }
 }
 
@@ -270,9 +270,14 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
     let tries = *state.tries.entry(image.id.clone()).and_modify(|tries| *tries += 1).or_insert(1);
     let refused = |reason, why: &str| Some(ApiError::new(reason, why).to_rpc_status());
     let result = if state.faults.disk_full {
-        PutResult { id: image.id, effect: 0, error: refused(Reason::DiskFull, "the disk is nearly full") }
+        PutResult {
+            id: image.id,
+            effect: 0,
+            error: refused(Reason::DiskFull, "the disk is nearly full"),
+            copies: vec![],
+        }
     } else if tries <= state.faults.overloaded {
-        PutResult { id: image.id, effect: 0, error: refused(Reason::Overloaded, "the queue is full") }
+        PutResult { id: image.id, effect: 0, error: refused(Reason::Overloaded, "the queue is full"), copies: vec![] }
     } else {
         put_one(&mut state, collection, image, &request.request_id)
     };

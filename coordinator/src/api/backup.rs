@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
+use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FIRST_VECTOR, GroupId, NodeId};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_VECTORS};
@@ -252,6 +253,9 @@ fn record(
     }
     let (field, mut own) = (format!("{path}.attributes"), image.attributes.clone());
     validate::of_file(&field, &omma_common::file_attributes::split(&mut own))?;
+    let marked =
+        marks::split(&mut own).into_iter().map(|(name, value)| name.len() + prost::Message::encoded_len(&value));
+    validate::bytes_at_most(&field, marked.sum(), "bytes about duplicates", marks::MAX_BYTES)?;
     validate::attributes(&field, &own, limits)?;
     Ok(node::PutRecord {
         id: image.id.clone(),

@@ -8,8 +8,8 @@ use axum::http::Method;
 
 use super::table::Table;
 use super::{
-    aliases, backup, cluster, collections, delete, delete_matching, get, jobs, list, models, nodes, put, search,
-    vectors,
+    aliases, backup, cluster, collections, delete, delete_matching, duplicates, get, jobs, list, models, nodes, put,
+    search, vectors,
 };
 use crate::access::Role::{Admin, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
@@ -30,6 +30,7 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
     of_collections(&mut table);
     of_models(&mut table);
     of_vectors_and_jobs(&mut table);
+    of_duplicates(&mut table);
     table
 });
 
@@ -116,6 +117,21 @@ fn of_vectors_and_jobs(t: &mut Table) {
     t.call(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
     t.call(Write, jobs::resume, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/resume");
     t.call(Write, jobs::cancel, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/cancel");
+}
+
+fn of_duplicates(t: &mut Table) {
+    t.in_collection(Write, duplicates::find, |m| CollectionOrAlias(&m.collection))
+        .or(Admin)
+        .plain(POST, "/v1/collections/{collection}/duplicates");
+    t.in_collection(Read, duplicates::list, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/duplicates");
+    t.in_collection(Write, duplicates::decide, |m| CollectionOrAlias(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/duplicates/decisions");
+    t.in_collection(Read, duplicates::search_copies, |m| CollectionOrAlias(&m.collection))
+        .route(POST, "/v1/collections/{collection}/copies", http::copies::by_body())
+        .route(GET, "/v1/collections/{collection}/copies", http::copies::by_parameters());
+    t.in_collection(Read, duplicates::list_copies, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/copies/{reference}");
 }
 
 #[cfg(test)]

@@ -244,6 +244,7 @@ mod tests {
             min_relevance: None,
             group_by,
             accuracy: Some(2.0),
+            ..Default::default()
         }
     }
 

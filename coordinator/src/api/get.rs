@@ -29,7 +29,7 @@ pub(super) async fn get_image(
         ..Default::default()
     };
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    match images(reader, &wanted).await?.pop() {
+    match images(reader, &wanted, false).await?.pop() {
         Some(image) => Ok(pb::GetImageResponse { image: Some(image) }),
         None => Err(ApiError::new(Reason::ImageNotFound, format!("there is no image {:?}", request.id))),
     }
@@ -43,7 +43,7 @@ pub(super) async fn batch_get_images(
     validate::image_ids(&request.ids)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    Ok(pb::BatchGetImagesResponse { images: images(reader, &request).await? })
+    Ok(pb::BatchGetImagesResponse { images: images(reader, &request, false).await? })
 }
 
 /// A stored image with its embeddings, or else with its thumbnail.
@@ -54,12 +54,16 @@ pub(super) async fn stored_image(
 ) -> Result<pb::Image, ApiError> {
     let (ids, include_embedding) = (vec![id.to_owned()], !include_thumbnail);
     let request = pb::BatchGetImagesRequest { ids, include_embedding, include_thumbnail, ..Default::default() };
-    let image = images(reader, &request).await?.pop();
+    let image = images(reader, &request, false).await?.pop();
     image.ok_or_else(|| ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}")))
 }
 
 /// Returns the images that exist, in the order of the ids. An id that occurs twice is answered twice.
-async fn images(reader: GroupReader<'_>, request: &pb::BatchGetImagesRequest) -> Result<Vec<pb::Image>, ApiError> {
+pub(super) async fn images(
+    reader: GroupReader<'_>,
+    request: &pb::BatchGetImagesRequest,
+    include_marks: bool,
+) -> Result<Vec<pb::Image>, ApiError> {
     let GroupReader { context, collection, freshness } = reader;
     let deadline = context.deadline;
     let send = |map: Arc<ClusterMap>| {
@@ -69,6 +73,7 @@ async fn images(reader: GroupReader<'_>, request: &pb::BatchGetImagesRequest) ->
                 ids,
                 include_embedding: request.include_embedding,
                 include_thumbnail: request.include_thumbnail,
+                include_marks,
                 consistency: freshness.consistency as i32,
                 min_applied_index: freshness.min_applied_index(group),
                 client: context.client.0,

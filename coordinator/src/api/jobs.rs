@@ -69,7 +69,7 @@ async fn set_state(
     job_id: u64,
     state: JobState,
 ) -> Result<pb::Job, ApiError> {
-    if read(context, job_id).await?.kind() != JobKind::DeleteMatching {
+    if read(context, job_id).await?.kind() == JobKind::FillVector {
         context.caller.check_role(Role::Admin)?;
     }
     let set = SetJobState { job_id, state: state.into(), time: Some(SystemTime::now().into()) };
@@ -101,6 +101,7 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
         Some(Work::FillVector(_)) => JobKind::FillVector,
+        Some(Work::FindDuplicates(_)) => JobKind::FindDuplicates,
         None => JobKind::Unspecified,
     };
     pb::Job {

@@ -34,6 +34,16 @@ pub(super) async fn list_images(
     collection: Arc<Collection>,
     request: Arc<pb::ListImagesRequest>,
 ) -> Result<pb::ListImagesResponse, ApiError> {
+    page(&context, collection, &request, false).await
+}
+
+/// A page of images; `include_marks`: with their marks among the attributes.
+pub(super) async fn page(
+    context: &Context,
+    collection: Arc<Collection>,
+    request: &pb::ListImagesRequest,
+    include_marks: bool,
+) -> Result<pb::ListImagesResponse, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let filter = filter::read("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
@@ -46,7 +56,7 @@ pub(super) async fn list_images(
         Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
         _ => {}
     }
-    let (token, list) = (pages::read_token(&request.page_token)?, hash_of_list(&request));
+    let (token, list) = (pages::read_token(&request.page_token)?, hash_of_list(request));
     // A token is the hash, the collection's uid, and the last sort key.
     let (collection, after) = match token.strip_prefix(&list).and_then(<[u8]>::split_first_chunk) {
         None if token.is_empty() => (collection, Bytes::new()),
@@ -68,9 +78,10 @@ pub(super) async fn list_images(
         after,
         include_embedding: request.include_embedding,
         include_thumbnail: request.include_thumbnail,
+        include_marks,
         ..Default::default()
     };
-    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let reader = GroupReader { context, collection: &collection, freshness: &freshness };
     let found = reader.all(&request, false).await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
     let (images, next) = merge_pages(found, count);
     let uid = collection.entry.uid.to_be_bytes();

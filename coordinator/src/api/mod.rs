@@ -7,6 +7,7 @@ mod cluster;
 mod collections;
 mod delete;
 mod delete_matching;
+mod duplicates;
 mod filter;
 mod fusion;
 #[cfg(any(test, fuzzing))]

@@ -17,6 +17,7 @@ use prost::Message;
 
 use super::request_id::WriteId;
 use super::validate;
+use crate::access::Role;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::error::with_field_path;
@@ -54,6 +55,9 @@ pub(super) async fn put(
     images: &[NewImage],
     write: &WriteId,
 ) -> Result<pb::PutImagesResponse, ApiError> {
+    if images.iter().any(|image| image.find_copies) {
+        context.caller.check_role(Role::Read)?;
+    }
     let (cluster, deadline) = (context.cluster(), context.deadline);
     let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
         let chunks = chunks(&map, images, &pending);
@@ -152,8 +156,7 @@ fn merge_put(
                 any = true;
                 session.require(group, answer.applied_index);
                 for (position, result) in positions.into_iter().zip(answer.results) {
-                    results[position].effect = result.effect;
-                    results[position].error = result.error;
+                    results[position] = PutResult { id: std::mem::take(&mut results[position].id), ..result };
                 }
             }
             // The collection is deleted in all groups.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::StreamExt;
+use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
@@ -127,12 +128,17 @@ async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Res
     let min_relevance = validate::min_relevance(&format!("{path}.min_relevance"), query.min_relevance)?;
     let accuracy = validate::accuracy(&format!("{path}.accuracy"), query.accuracy)?;
     let by = validate::group_by(&format!("{path}.group_by"), query.group_by, limits)?;
+    let by = match (query.distinct, by) {
+        (true, Some(_)) => return Err(ApiError::field(format!("{path}.distinct"), "cannot be combined with group_by")),
+        (true, None) => Some(pb::GroupBy { attribute: marks::GROUP.to_owned(), max_hits: 1 }),
+        (false, by) => by,
+    };
     let parts = validate::target_parts(&path, query.target, limits)?;
     let encoded = encode(reader, &path, &query.vectors, parts).await?;
     let relevant = min_relevance
         .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
     let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
-    Ok(EncodedQuery { k, min_score, accuracy, by, filter, ..encoded })
+    Ok(EncodedQuery { k, min_score, accuracy, by, filter, include_hidden: query.include_hidden, ..encoded })
 }
 
 /// Finds the query's embedding for each of its vectors.

@@ -58,6 +58,7 @@ impl Collection {
             cluster_id: self.cluster_id.clone(),
             without_thumbnails: self.entry.without_thumbnails,
             keep_places: self.entry.keep_places,
+            default_vector: self.entry.default_vector.clone(),
             expiry_attribute: self.entry.expiry_attribute.clone(),
             ..GroupRequestHeader::default()
         }

@@ -51,6 +51,8 @@ pub(super) struct NewImage {
     if_match: Option<String>,
     /// Stores the image only if there is none with this id.
     if_absent: bool,
+    /// Answers with the copies of the picture that are stored already. Also a parameter beside a picture or a form.
+    find_copies: bool,
 }
 
 /// Decodes a picture from base64; `path` is its field.
@@ -68,10 +70,21 @@ impl NewImage {
             (None, None) => None,
             _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
         };
-        let Self { id, attributes, file_attributes, reencode, if_match, if_absent, amend, .. } = self;
+        let Self { id, attributes, file_attributes, reencode, if_match, if_absent, amend, find_copies, .. } = self;
         let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
         let (if_match, embeddings) = (if_match.unwrap_or_default(), named(self.embeddings));
-        Ok(pb::NewImage { id, content, attributes, file_attributes, reencode, if_match, if_absent, embeddings, amend })
+        Ok(pb::NewImage {
+            id,
+            content,
+            attributes,
+            file_attributes,
+            reencode,
+            if_match,
+            if_absent,
+            embeddings,
+            amend,
+            find_copies,
+        })
     }
 }
 
@@ -108,6 +121,9 @@ fn add_attributes<'a>(
         }
         let unreadable = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
         match (name.as_str(), text.trim_start().starts_with('{')) {
+            ("find_copies", _) => {
+                image.find_copies = text.parse().map_err(|_| ApiError::field(name, "must be true or false"))?;
+            }
             ("attributes", true) => {
                 let Attributes(several) = serde_json::from_str(text).map_err(unreadable)?;
                 for (name, value) in several {
@@ -168,6 +184,7 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     }
     let image = |file: &FormFile| pb::NewImage {
         attributes: common.attributes.clone(),
+        find_copies: common.find_copies,
         ..picture(&file.name, file.data.clone())
     };
     Ok(form.files.iter().map(image).collect())

@@ -6,6 +6,7 @@
 mod call;
 pub(crate) mod cluster;
 mod conditions;
+pub(crate) mod copies;
 mod endpoint;
 mod failure;
 mod form;

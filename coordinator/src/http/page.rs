@@ -41,12 +41,27 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "wall.js",
     "app.js",
 ];
-const OTHERS: &[(&str, &str)] = sources!["index.html", "style.css"];
+/// The scripts of the view of duplicates, which the page loads when that is opened. They may import the others.
+const DUPLICATES: &[(&str, &str)] = sources![
+    "duplicate_group.js",
+    "duplicate_list.js",
+    "duplicate_job.js",
+    "duplicate_picture.js",
+    "duplicate_cards.js",
+    "duplicate_flip.js",
+    "duplicate_review.js",
+    "duplicates.js",
+];
+const OTHERS: &[(&str, &str)] = sources!["index.html", "style.css", "duplicates.css"];
 
 /// Name and content of each served file.
 static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
     let others = OTHERS.iter().map(|(name, source)| (*name, compact(source).into()));
-    others.chain([("app.js", compact(&joined(SCRIPTS)).into())]).collect()
+    let shared = SCRIPTS.iter().map(|(name, _)| module(name)).collect::<Vec<_>>().join(", ");
+    let app = format!("{}export {{ {shared} }};\n", joined(SCRIPTS));
+    let view = joined(DUPLICATES);
+    let view = format!("import {{ {shared} }} from './app.js';\n{view}export const {{ open }} = of_duplicates;\n");
+    others.chain([("app.js", compact(&app).into()), ("duplicates.js", compact(&view).into())]).collect()
 });
 
 /// All scripts as one, because browsers take longer for many files than for one.
@@ -54,9 +69,13 @@ fn joined(scripts: &[(&str, &str)]) -> String {
     scripts.iter().map(|(name, source)| function(name, source)).collect()
 }
 
+/// Name of the constant with the exports of a script.
+fn module(name: &str) -> String {
+    format!("of_{}", name.trim_start_matches("./").trim_end_matches(".js"))
+}
+
 /// A module as a function that returns what it exports. Each import and export is on a line of its own.
 fn function(name: &str, source: &str) -> String {
-    let module = |name: &str| format!("of_{}", name.trim_start_matches("./").trim_end_matches(".js"));
     let (mut body, mut exported) = (String::new(), Vec::new());
     for line in source.lines() {
         let import = line.strip_prefix("import ").and_then(|import| import.trim_end_matches(';').split_once(" from "));
@@ -185,7 +204,8 @@ mod tests {
     fn every_file_of_the_folder_is_served() {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
         let there: BTreeSet<_> = folder.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
-        assert_eq!(there, SCRIPTS.iter().chain(OTHERS).map(|(name, _)| (*name).to_owned()).collect());
+        let named = SCRIPTS.iter().chain(DUPLICATES).chain(OTHERS);
+        assert_eq!(there, named.map(|(name, _)| (*name).to_owned()).collect());
         for (name, _) in FILES.iter() {
             assert_ne!(kind(name), "application/octet-stream", "{name}");
         }
@@ -200,7 +220,7 @@ mod tests {
         let one = "const of_a = (() => {\nconst $ = 1;\nasync function c() {}\nreturn { $, c };\n})();\n\
                    const of_d = (() => {\nconst { $, c: e } = of_a;\ne($);\nreturn {  };\n})();\n";
         assert_eq!(joined(&scripts), one);
-        let all = joined(SCRIPTS);
+        let all = joined(SCRIPTS) + &joined(DUPLICATES);
         for (at, line) in all.lines().enumerate() {
             assert!(!line.starts_with("import ") && !line.starts_with("export "), "{line}");
             let Some((_, module)) = line.strip_suffix(';').and_then(|line| line.split_once(" = of_")) else { continue };
@@ -226,8 +246,11 @@ mod tests {
 
     #[test]
     fn the_page_stays_small() {
-        let bytes: usize = FILES.iter().map(|(_, content)| content.len()).sum();
-        assert!(bytes < 115_000, "{bytes}");
+        for (is_loaded_later, limit) in [(false, 117_000), (true, 39_000)] {
+            let files = FILES.iter().filter(|(name, _)| name.starts_with("duplicates.") == is_loaded_later);
+            let bytes: usize = files.map(|(_, content)| content.len()).sum();
+            assert!(bytes < limit, "{bytes}");
+        }
     }
 
     #[test]

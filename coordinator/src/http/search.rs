@@ -48,6 +48,10 @@ struct JsonQuery {
     group_by: Option<String>,
     /// 1 to 1000; 0 means 1.
     group_size: u32,
+    /// Only the best hit of each group of duplicates.
+    distinct: bool,
+    /// Also finds duplicates that were hidden.
+    hidden: bool,
     /// Returns the attributes of the hits.
     attributes: bool,
 }
@@ -133,6 +137,8 @@ impl JsonQuery {
             accuracy: self.accuracy.or(other.accuracy),
             group_by: self.group_by.or(other.group_by),
             group_size: if self.group_size == 0 { other.group_size } else { self.group_size },
+            distinct: self.distinct || other.distinct,
+            hidden: self.hidden || other.hidden,
             attributes: self.attributes || other.attributes,
         }
     }
@@ -165,6 +171,8 @@ impl JsonQuery {
             accuracy: self.accuracy,
             filter: self.filter,
             group_by,
+            distinct: self.distinct,
+            include_hidden: self.hidden,
         })
     }
 }

@@ -38,13 +38,21 @@ pub(crate) struct EncodedQuery {
     pub(crate) accuracy: Option<f32>,
     /// The limit of hits per value of an attribute.
     pub(crate) by: Option<GroupBy>,
+    pub(crate) include_hidden: bool,
 }
 
 impl EncodedQuery {
     /// The query as the groups get it.
     pub(crate) fn for_groups(&self) -> GroupQuery {
         let (vectors, filter) = (self.vectors.clone(), self.filter.clone());
-        GroupQuery { vectors, k: self.group_k(), filter, group_by: self.group_by(), accuracy: self.accuracy }
+        GroupQuery {
+            vectors,
+            k: self.group_k(),
+            filter,
+            group_by: self.group_by(),
+            accuracy: self.accuracy,
+            include_hidden: self.include_hidden,
+        }
     }
 
     /// Hits to request from each group: more if some will be dropped.
@@ -134,6 +142,7 @@ impl<'a> Merge<'a> {
         let responses = self.queries.into_iter().map(|(query, best)| {
             let hit = |GroupHit { id, score, attributes }| {
                 let mut attributes = if self.options.include_attributes { attributes } else { BTreeMap::new() };
+                omma_common::duplicates::marks::split(&mut attributes);
                 let file_attributes = omma_common::file_attributes::split(&mut attributes);
                 Hit {
                     id,

@@ -139,6 +139,13 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
+    async fn find_copies(
+        &self,
+        _: Request<node::FindCopiesRequest>,
+    ) -> Result<Response<node::FindCopiesResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
     async fn prepare_model(
         &self,
         _: Request<node::PrepareModelRequest>,

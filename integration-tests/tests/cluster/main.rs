@@ -16,6 +16,7 @@ mod collections;
 mod conditional_puts;
 mod damage;
 mod disk_faults;
+mod duplicates;
 mod every_metric;
 mod faults;
 mod files;

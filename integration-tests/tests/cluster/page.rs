@@ -1,5 +1,6 @@
 //! Tests the web page in a real browser.
 
+mod duplicates;
 pub(crate) mod models;
 
 use anyhow::{Result, ensure};
@@ -53,6 +54,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     browser.wait("document.querySelector('#cluster').innerText.includes('half within')").await?;
     accessibility::check(&mut browser, "the cluster").await?;
     thousand_pictures::check(&mut browser, port, omma).await?;
+    duplicates::check(&mut browser, port).await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
 }

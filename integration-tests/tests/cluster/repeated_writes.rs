@@ -18,8 +18,9 @@ use serde_json::{Value, json};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Routes that only read, although their method is not GET.
-const READS: [&str; 4] = [
+const READS: [&str; 5] = [
     "POST /v1/collections/{collection}/backup",
+    "POST /v1/collections/{collection}/copies",
     "POST /v1/collections/{collection}/get",
     "POST /v1/collections/{collection}/search",
     "POST /v1/collections/{collection}/search/batch",
@@ -27,6 +28,10 @@ const READS: [&str; 4] = [
 
 /// Routes that write without a request id: a file's digest and a model's files say what is meant.
 const BY_CONTENT: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
+
+/// Routes that need a finished job; `duplicates.rs` repeats them.
+const OF_DUPLICATES: [&str; 2] =
+    ["POST /v1/collections/{collection}/duplicates", "POST /v1/collections/{collection}/duplicates/decisions"];
 
 /// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
 struct Case {
@@ -210,6 +215,7 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
                 .map(|case| case.0)
                 .chain(OTHERS.iter().map(|case| case.route))
                 .chain(READS)
+                .chain(OF_DUPLICATES)
                 .chain(BY_CONTENT);
             ensure!(known.any(|known| known == route), "{route} has no case");
         }

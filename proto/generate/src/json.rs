@@ -78,6 +78,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
         _ => name.strip_prefix("include_"),
     };
     let form = match (field.r#type(), kind) {
+        (Type::Enum, _) if is_list => Some(form(&format!("AllNamed::<{kind}>"))),
         (Type::Enum, _) => Some(form(&format!("Named::<{kind}>"))),
         (Type::Bytes, _) => Some(form(if name.ends_with("digest") { "Hex" } else { "Base64" })),
         // Jobs are counted from 1.
@@ -94,6 +95,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
+        "copies" if message == "PutResult" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,
     };

@@ -22,6 +22,7 @@ fn main() -> Result<()> {
     prost.bytes([
         ".omma.v1.NewImage.picture",
         ".omma.v1.Query.picture",
+        ".omma.v1.SearchCopiesRequest.picture",
         ".omma.v1.WeightedTarget.picture",
         ".omma.internal.v1",
     ]);

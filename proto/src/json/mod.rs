@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub use attribute::attributes;
 pub use bounded::{list, list_of, map};
 pub use failure::{Failure, FieldFailure};
-pub use scalars::{Base64, Decimal, Hex, Named, Seconds, Time};
+pub use scalars::{AllNamed, Base64, Decimal, Hex, Named, Seconds, Time};
 use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -18,8 +18,8 @@ impl Base64 {
         to.serialize_str(&STANDARD.encode(bytes))
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
-        parsed(from, "base64", |text| STANDARD.decode(text).ok())
+    pub fn deserialize<'de, D: Deserializer<'de>, T: From<Vec<u8>>>(from: D) -> Result<T, D::Error> {
+        parsed(from, "base64", |text| STANDARD.decode(text).ok().map(T::from))
     }
 }
 
@@ -85,5 +85,16 @@ impl<E: Default + TryFrom<i32> + Into<i32> + Serialize + for<'de> Deserialize<'d
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<i32, D::Error> {
         E::deserialize(from).map(Into::into)
+    }
+}
+
+/// A list of values, each as in [`Named`].
+#[derive(JsonSchema)]
+#[schemars(inline, description = "")]
+pub struct AllNamed<E>(pub Vec<E>);
+
+impl<E: Default + TryFrom<i32> + Serialize> AllNamed<E> {
+    pub fn serialize<S: Serializer>(numbers: &[i32], to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(numbers.iter().map(|number| E::try_from(*number).unwrap_or_default()))
     }
 }

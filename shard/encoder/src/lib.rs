@@ -2,7 +2,7 @@
 //!
 //! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input), both in a sandbox → `inference` (ONNX Runtime), run by the threads
 //! of `pipeline`. `text` embeds texts. `model` reads a model's files, `transformer` builds graphs from those of publishers,
-//! and `loaded` holds a model's sessions.
+//! and `loaded` holds a model's sessions. `comparer` takes a second look at thumbnails, in a sandbox too.
 //!
 //! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their vector space.
 
@@ -19,6 +19,7 @@ use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS}
 use omma_common::telemetry;
 use tracing::Instrument;
 
+mod comparer;
 mod error;
 #[doc(hidden)]
 pub mod fuzzing;
@@ -32,12 +33,13 @@ mod pipeline;
 mod text;
 mod transformer;
 
+pub use comparer::{Candidate, Comparer, Comparison};
 pub use inference::device::Device;
 pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
-pub use model::ModelSource;
 pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
+pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use pipeline::budget::max_picture_memory;
 pub use pipeline::fair_queue::Flow;

@@ -23,7 +23,8 @@ use projection::Projection;
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
 const BUILT_IN: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
 const BUILT_IN_CONFIG: &str = include_str!("../models/efficientnet-lite0/preprocessor_config.json");
-const BUILT_IN_NAME: &str = "efficientnet-lite0";
+/// The name of the model that is part of the program.
+pub const BUILT_IN_NAME: &str = "efficientnet-lite0";
 /// The same model with embeddings of fewer dimensions.
 const COMPACT_NAME: &str = "efficientnet-lite0-512";
 const COMPACT_PROJECTION: &[u8] = include_bytes!("../models/efficientnet-lite0/projection.bin");

@@ -57,3 +57,13 @@ pub(crate) fn return_free_memory() {
         };
     }
 }
+
+/// Lets this process keep some freed memory. Otherwise glibc returns each picture's buffers, and page faults take half of the
+/// time of a comparison.
+pub(crate) fn keep_free_memory() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    for parameter in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
+        // SAFETY: it takes the allocator's lock, and only sets a number.
+        unsafe { libc::mallopt(parameter, 16 << 20) };
+    }
+}

@@ -43,14 +43,14 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    fn fields(&self, embedding: bool, thumbnail: bool) -> ImageFields<'_> {
-        ImageFields { embedding, thumbnail, names: &self.header.vectors }
+    fn fields(&self, embedding: bool, thumbnail: bool, marks: bool) -> ImageFields<'_> {
+        ImageFields { embedding, thumbnail, marks, names: &self.header.vectors }
     }
 
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
         let are_still_served = self.state.serves(&request.ids)?;
         let expiry = Expiry::of(&self.header);
-        let parts = self.fields(request.include_embedding, request.include_thumbnail);
+        let parts = self.fields(request.include_embedding, request.include_thumbnail, request.include_marks);
         let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
         for id in &request.ids {
             self.check_deadline()?;
@@ -77,7 +77,7 @@ impl GroupRead {
             order: request.order.as_ref(),
             after: &request.after,
             count: request.count as usize,
-            parts: self.fields(request.include_embedding, request.include_thumbnail),
+            parts: self.fields(request.include_embedding, request.include_thumbnail, request.include_marks),
             slots: Some(&slots),
         };
         let page = self.state.list(self.header.collection_uid, &options).map_err(|e| self.error(e))?;

@@ -3,6 +3,7 @@
 mod access;
 mod backup;
 mod checks;
+mod copies;
 mod encode;
 mod errors;
 mod group_commit;
@@ -136,6 +137,7 @@ shard_service! {
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
+    find_copies(FindCopiesRequest) -> FindCopiesResponse = copies;
     encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_one_picture;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
     list_group(ListGroupRequest) -> ListGroupResponse = list;

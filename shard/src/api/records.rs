@@ -54,8 +54,9 @@ impl RecordBuilder<'_> {
     }
 
     async fn record(&self, position: usize, image: NewImage) -> ApiResult<PutRecord> {
-        let NewImage { id, content, attributes, file_attributes, reencode, if_match, if_absent, embeddings, amend } =
-            image;
+        let NewImage {
+            id, content, attributes, file_attributes, reencode, if_match, if_absent, embeddings, amend, ..
+        } = image;
         let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
         let named = embeddings.into_iter().map(|(name, embedding)| self.sent(|vector| vector.name == name, embedding));
         let embeddings = named.collect::<ApiResult<BTreeMap<_, _>>>()?;
@@ -165,6 +166,6 @@ impl RecordBuilder<'_> {
     }
 }
 
-fn space_id(vector: &NamedVector) -> &str {
+pub(super) fn space_id(vector: &NamedVector) -> &str {
     vector.vector_space.as_ref().map_or("", |space| &space.id)
 }

@@ -121,6 +121,7 @@ impl GroupRead {
         let (uid, begun) = (self.header.collection_uid, Instant::now());
         let vectors = query.vectors.into_iter().map(|term| self.term(term)).collect::<ApiResult<Vec<_>>>()?;
         let filter = self.without_expired(query.filter.filter(|filter| filter.condition.is_some()));
+        let filter = if query.include_hidden { filter } else { self.state.without_hidden(uid, filter) };
         let by = query.group_by.as_ref().filter(|by| !by.attribute.is_empty());
         let (k, accuracy) = (query.k as usize, query.accuracy.unwrap_or(1.0));
         let filter = filter.as_ref();

@@ -35,8 +35,11 @@ impl ShardApi {
         }
         let flow = Flow { client: request.client, urgent: false };
         let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
+        let asks: Vec<bool> = request.images.iter().map(|image| image.find_copies).collect();
         let builder = RecordBuilder { node: &self.node, state: &shard.state, header: &header, flow, deadline };
         let prepared = builder.records(request.images).await?;
+        // Before the write, so that two copies never name each other.
+        let copies = Box::pin(builder.copies(&prepared, &asks)).await?;
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
         }
@@ -52,12 +55,12 @@ impl ShardApi {
             }
         };
         let mut effects = outcome.effects.into_iter();
-        let results = ids.into_iter().zip(prepared).map(|(id, prepared)| {
+        let results = ids.into_iter().zip(prepared).zip(copies).map(|((id, prepared), copies)| {
             match prepared.and_then(|record| {
                 effects.next().filter(|effect| *effect != 0).ok_or_else(|| unexpected_image(&record))
             }) {
-                Ok(effect) => PutResult { id, effect, error: None },
-                Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()) },
+                Ok(effect) => PutResult { id, effect, error: None, copies },
+                Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), copies: Vec::new() },
             }
         });
         Ok(PutImagesResponse { results: results.collect(), applied_index })

@@ -23,6 +23,7 @@ pub use persist::images::ImageFields;
 pub use persist::offline;
 pub(crate) use persist::preload::Preloads;
 pub use read::count::MAX_DELETES;
+pub use read::duplicates::{Scan, Unmatched};
 pub use read::expiry::Expiry;
 pub use read::get::StoredPicture;
 pub use read::lacking::{Lacking, StoredThumbnail};

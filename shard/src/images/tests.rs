@@ -34,7 +34,8 @@ use omma_index::{Quantization, dot};
 
 pub(super) const DIMENSION: usize = 16;
 pub(super) const UID: u64 = 7;
-pub(super) const WITH_EMBEDDING: ImageFields = ImageFields { embedding: true, thumbnail: false, names: &[] };
+pub(super) const WITH_EMBEDDING: ImageFields =
+    ImageFields { embedding: true, thumbnail: false, marks: false, names: &[] };
 
 pub(super) fn seed() -> u64 {
     let seed = std::env::var("OMMA_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);

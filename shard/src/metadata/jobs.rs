@@ -4,7 +4,8 @@ use omma_common::limits::{MAX_DELETION_JOBS, MAX_JOBS};
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
-    JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState, SlotRange, StartDeletion,
+    CompleteDuplicates, DuplicatesStage, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
+    SlotRange, StartDeletion, StartDuplicates,
 };
 use omma_proto::v1::{Collection, Filter, JobState};
 use prost_types::Timestamp;
@@ -17,6 +18,10 @@ use crate::images::slots::{slot_ranges, slot_set};
 const KEPT_JOBS: usize = 100;
 /// One collection gets a quarter of the jobs that delete, so that others can get one.
 const MAX_DELETIONS_OF_COLLECTION: usize = MAX_DELETION_JOBS / 4;
+
+const MATCHING: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
+/// The work of a job that forms groups of duplicates.
+pub(crate) const GROUPING: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
 fn has_ended(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Done | JobState::Cancelled)
@@ -31,9 +36,40 @@ fn deletes(work: Option<&Work>) -> bool {
     matches!(work, Some(Work::DeleteMatching(_)))
 }
 
-pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> Applied {
+fn finds_duplicates(work: Option<&Work>) -> bool {
+    matches!(work, Some(Work::FindDuplicates(_)))
+}
+
+fn live_collection(metadata: &Metadata, uid: u64) -> Result<&Collection, MetadataRefusal> {
     let mut live = metadata.collections.iter().filter(|entry| !entry.deleting).flat_map(|entry| &entry.collection);
-    let collection = live.find(|c| c.uid == start.collection_uid).ok_or(MetadataRefusal::CollectionNotFound)?.clone();
+    live.find(|collection| collection.uid == uid).ok_or(MetadataRefusal::CollectionNotFound)
+}
+
+/// The latest job that has looked for the duplicates of a collection.
+fn latest_for_duplicates(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
+    metadata.jobs.iter().rfind(|job| job.collection_uid == uid && finds_duplicates(job.work.as_ref()))
+}
+
+/// Starts a job that goes on from the cursors of the previous one.
+pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> Applied {
+    let collection = live_collection(metadata, start.collection_uid)?.clone();
+    let previous = latest_for_duplicates(metadata, collection.uid).map(|job| (job.id, job.parts.clone()));
+    let job_id = self::start(metadata, &collection, MATCHING, start.time)?;
+    if let Some((_, parts)) = previous.filter(|(id, _)| *id != job_id) {
+        let cursor =
+            |JobPart { slots, group_id, cursor, .. }| JobPart { slots, group_id, cursor, ..JobPart::default() };
+        job_mut(metadata, job_id)?.parts = parts.into_iter().map(cursor).collect();
+    }
+    Ok(Effect { collection, job_id, changed: true })
+}
+
+pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDuplicates) -> Changed {
+    end_all(metadata, |job| job.id == complete.job_id && job.work == GROUPING, JobState::Done, complete.time);
+    Ok(true)
+}
+
+pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> Applied {
+    let collection = live_collection(metadata, start.collection_uid)?.clone();
     // A filter without a condition would hold for all images.
     let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
     let job_id = self::start(metadata, &collection, Work::DeleteMatching(filter), start.time)?;
@@ -46,7 +82,8 @@ pub(super) fn check_room(metadata: &Metadata, count: usize) -> Result<(), Metada
     has_room.then_some(()).ok_or(MetadataRefusal::TooManyJobs)
 }
 
-/// Starts a job, and returns its id. A vector has one job at a time: one that runs goes on, and another one is replaced.
+/// Starts a job, and returns its id. A vector has one job at a time, and so have the duplicates: one that runs goes on, and
+/// another one is replaced.
 pub(super) fn start(
     metadata: &mut Metadata,
     collection: &Collection,
@@ -54,7 +91,10 @@ pub(super) fn start(
     time: Option<Timestamp>,
 ) -> Result<u64, MetadataRefusal> {
     let (uid, work) = (collection.uid, Some(work));
-    let is_same = |job: &JobEntry| job.collection_uid == uid && job.work == work && !deletes(work.as_ref());
+    let is_same = |job: &JobEntry| {
+        let is_later_stage = job.work == GROUPING && finds_duplicates(work.as_ref());
+        job.collection_uid == uid && (job.work == work || is_later_stage) && !deletes(work.as_ref())
+    };
     if let Some(running) = metadata.jobs.iter().find(|job| is_same(job) && job.state() == JobState::Running) {
         return Ok(running.id);
     }
@@ -95,7 +135,13 @@ pub(super) fn end_all(
             job.work = Some(Work::DeleteMatching(Filter::default()));
         }
     }
-    let ended = metadata.jobs.iter().filter(|job| has_ended(job));
+    let has_cursors = |job: &JobEntry| {
+        let uid = job.collection_uid;
+        finds_duplicates(job.work.as_ref())
+            && latest_for_duplicates(metadata, uid).is_some_and(|latest| latest.id == job.id)
+            && live_collection(metadata, uid).is_ok()
+    };
+    let ended = metadata.jobs.iter().filter(|job| has_ended(job) && !has_cursors(job));
     let mut ended: Vec<_> = ended.map(|job| (job.end_time.map(|time| (time.seconds, time.nanos)), job.id)).collect();
     ended.sort_unstable();
     ended.truncate(ended.len().saturating_sub(KEPT_JOBS));
@@ -148,6 +194,10 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> Changed {
 fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
     let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else { return };
     let is_finished = job.parts.iter().all(|part| part.finished);
+    if finds_duplicates(job.work.as_ref()) {
+        job.work = if is_finished { GROUPING } else { job.work.take() };
+        return;
+    }
     job.set_state(if is_finished { JobState::Waiting } else { JobState::Running });
     if !is_finished || job.parts.iter().any(|part| part.skipped_count > 0) {
         return;

@@ -77,6 +77,8 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::AddVector(add)) => vectors::add(metadata, add),
         Some(Command::DropVector(drop)) => vectors::drop(metadata, &drop),
         Some(Command::StartDeletion(start)) => jobs::start_deletion(metadata, start),
+        Some(Command::StartDuplicates(start)) => jobs::start_duplicates(metadata, start),
+        Some(Command::CompleteDuplicates(end)) => without_collection(jobs::complete_duplicates(metadata, end)),
         Some(Command::SetJobState(set)) => without_collection(jobs::set_state(metadata, &set)),
         Some(Command::ReportJob(report)) => without_collection(jobs::report(metadata, report)),
         None => Err(MetadataRefusal::Invalid),

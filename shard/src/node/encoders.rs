@@ -98,6 +98,19 @@ impl Node {
         }
     }
 
+    /// A client on the lasting connection to a node.
+    pub(super) fn client_of(&self, node: &internal::Node) -> Result<ShardServiceClient<Channel>, String> {
+        let channel = self.encoders.with(node.node_id, |peer| match peer.channel.take() {
+            Some(known) if known.0 == node.address => Ok(peer.channel.insert(known).1.clone()),
+            _ => self
+                .dialer
+                .node_channel(&node.address, PING_TIMEOUT)
+                .map(|new| peer.channel.insert((node.address.clone(), new)).1.clone()),
+        });
+        let client = ShardServiceClient::new(channel.map_err(|e| e.to_string())?);
+        Ok(client.max_encoding_message_size(MAX_MESSAGE_BYTES).max_decoding_message_size(MAX_MESSAGE_BYTES))
+    }
+
     async fn encode_at(
         &self,
         node: &internal::Node,
@@ -110,15 +123,7 @@ impl Node {
         let failed = |reason: Option<Reason>, why: &str| {
             ApiError::new(reason.unwrap_or(Reason::ModelNotReady), format!("node {}: {why}", node.address))
         };
-        let channel = self.encoders.with(node.node_id, |peer| match peer.channel.take() {
-            Some(known) if known.0 == node.address => Ok(peer.channel.insert(known).1.clone()),
-            _ => self
-                .dialer
-                .node_channel(&node.address, PING_TIMEOUT)
-                .map(|new| peer.channel.insert((node.address.clone(), new)).1.clone()),
-        });
-        let mut client = ShardServiceClient::new(channel.map_err(|e| failed(None, &e.to_string()))?)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        let mut client = self.client_of(node).map_err(|why| failed(None, &why))?;
         let answer = deadline.run("encoding on another node", client.encode_picture(deadline.request(request))).await?;
         answer
             .map(|answer| answer.into_inner().embedding)

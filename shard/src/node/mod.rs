@@ -4,6 +4,7 @@ mod bootstrap;
 mod cleanup;
 mod compare;
 mod describe;
+pub(crate) mod duplicates;
 mod encoders;
 mod expiry;
 mod identity;
@@ -16,6 +17,7 @@ mod probes;
 mod recall;
 mod reconcile;
 mod rejoin;
+pub(crate) mod remote;
 mod repair;
 mod replica_safety;
 mod retry_window;
@@ -52,7 +54,7 @@ use crate::models::{Loader, ModelFiles, Models};
 pub(crate) use crate::runtime::blocking;
 use crate::runtime::cores;
 use crate::store::{Store, StoreError};
-use omma_encoder::Encoder;
+use omma_encoder::{Comparer, Encoder};
 
 /// Why a node cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -152,6 +154,9 @@ pub(crate) struct Node {
     /// Why the last attempt to form or join a cluster failed.
     join_obstacle: Mutex<Option<String>>,
     encoders: Encoders,
+    /// Compare thumbnails: for requests, and for jobs.
+    comparer: Comparer,
+    job_comparer: Comparer,
     comparisons: Mutex<Comparisons>,
     /// Whether each node last reported a nearly full disk.
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
@@ -200,6 +205,8 @@ impl Node {
             recall: RecallSampler::new(config.flags.recall_sample),
             join_obstacle: Mutex::default(),
             encoders: Encoders::default(),
+            comparer: Comparer::start(false).map_err(NodeError::Encoder)?,
+            job_comparer: Comparer::start(true).map_err(NodeError::Encoder)?,
             comparisons: Mutex::default(),
             disk_nearly_full: Mutex::default(),
             store,

@@ -16,6 +16,27 @@ class Consistency(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CONSISTENCY_SESSION: _ClassVar[Consistency]
     CONSISTENCY_ANY: _ClassVar[Consistency]
 
+class CopyKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    COPY_KIND_UNSPECIFIED: _ClassVar[CopyKind]
+    COPY_KIND_IDENTICAL: _ClassVar[CopyKind]
+    COPY_KIND_SAME_PICTURE: _ClassVar[CopyKind]
+    COPY_KIND_PART_OF: _ClassVar[CopyKind]
+    COPY_KIND_ANOTHER_SHOT: _ClassVar[CopyKind]
+    COPY_KIND_RAW_PAIR: _ClassVar[CopyKind]
+
+class Difference(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    DIFFERENCE_UNSPECIFIED: _ClassVar[Difference]
+    DIFFERENCE_TURNED: _ClassVar[Difference]
+    DIFFERENCE_MIRRORED: _ClassVar[Difference]
+    DIFFERENCE_GREY: _ClassVar[Difference]
+    DIFFERENCE_BRIGHTNESS: _ClassVar[Difference]
+    DIFFERENCE_SHARPNESS: _ClassVar[Difference]
+    DIFFERENCE_OVERLAY: _ClassVar[Difference]
+    DIFFERENCE_COLOURS: _ClassVar[Difference]
+    DIFFERENCE_CONTENT: _ClassVar[Difference]
+
 class VectorState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     VECTOR_STATE_UNSPECIFIED: _ClassVar[VectorState]
@@ -86,6 +107,7 @@ class JobKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     JOB_KIND_UNSPECIFIED: _ClassVar[JobKind]
     JOB_KIND_DELETE_MATCHING: _ClassVar[JobKind]
     JOB_KIND_FILL_VECTOR: _ClassVar[JobKind]
+    JOB_KIND_FIND_DUPLICATES: _ClassVar[JobKind]
 
 class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -95,10 +117,42 @@ class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     JOB_STATE_WAITING: _ClassVar[JobState]
     JOB_STATE_DONE: _ClassVar[JobState]
     JOB_STATE_CANCELLED: _ClassVar[JobState]
+
+class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    KEEP_REASON_UNSPECIFIED: _ClassVar[KeepReason]
+    KEEP_REASON_DECIDED: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_CROPPED: _ClassVar[KeepReason]
+    KEEP_REASON_NOT_EDITED: _ClassVar[KeepReason]
+    KEEP_REASON_MORE_PIXELS: _ClassVar[KeepReason]
+    KEEP_REASON_HAS_DATE: _ClassVar[KeepReason]
+    KEEP_REASON_LESS_COMPRESSED: _ClassVar[KeepReason]
+    KEEP_REASON_FIRST_ID: _ClassVar[KeepReason]
+
+class Decision(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    DECISION_UNSPECIFIED: _ClassVar[Decision]
+    DECISION_KEPT: _ClassVar[Decision]
+    DECISION_HIDDEN: _ClassVar[Decision]
 CONSISTENCY_UNSPECIFIED: Consistency
 CONSISTENCY_LINEARIZABLE: Consistency
 CONSISTENCY_SESSION: Consistency
 CONSISTENCY_ANY: Consistency
+COPY_KIND_UNSPECIFIED: CopyKind
+COPY_KIND_IDENTICAL: CopyKind
+COPY_KIND_SAME_PICTURE: CopyKind
+COPY_KIND_PART_OF: CopyKind
+COPY_KIND_ANOTHER_SHOT: CopyKind
+COPY_KIND_RAW_PAIR: CopyKind
+DIFFERENCE_UNSPECIFIED: Difference
+DIFFERENCE_TURNED: Difference
+DIFFERENCE_MIRRORED: Difference
+DIFFERENCE_GREY: Difference
+DIFFERENCE_BRIGHTNESS: Difference
+DIFFERENCE_SHARPNESS: Difference
+DIFFERENCE_OVERLAY: Difference
+DIFFERENCE_COLOURS: Difference
+DIFFERENCE_CONTENT: Difference
 VECTOR_STATE_UNSPECIFIED: VectorState
 VECTOR_STATE_FILLING: VectorState
 VECTOR_STATE_READY: VectorState
@@ -140,12 +194,24 @@ AGREEMENT_DIFFERENT: Agreement
 JOB_KIND_UNSPECIFIED: JobKind
 JOB_KIND_DELETE_MATCHING: JobKind
 JOB_KIND_FILL_VECTOR: JobKind
+JOB_KIND_FIND_DUPLICATES: JobKind
 JOB_STATE_UNSPECIFIED: JobState
 JOB_STATE_RUNNING: JobState
 JOB_STATE_PAUSED: JobState
 JOB_STATE_WAITING: JobState
 JOB_STATE_DONE: JobState
 JOB_STATE_CANCELLED: JobState
+KEEP_REASON_UNSPECIFIED: KeepReason
+KEEP_REASON_DECIDED: KeepReason
+KEEP_REASON_NOT_CROPPED: KeepReason
+KEEP_REASON_NOT_EDITED: KeepReason
+KEEP_REASON_MORE_PIXELS: KeepReason
+KEEP_REASON_HAS_DATE: KeepReason
+KEEP_REASON_LESS_COMPRESSED: KeepReason
+KEEP_REASON_FIRST_ID: KeepReason
+DECISION_UNSPECIFIED: Decision
+DECISION_KEPT: Decision
+DECISION_HIDDEN: Decision
 
 class Status(_message.Message):
     __slots__ = ("code", "message", "details")
@@ -331,6 +397,46 @@ class WithinCondition(_message.Message):
     longitude: float
     meters: float
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
+
+class FoundCopy(_message.Message):
+    __slots__ = ("id", "relation", "score")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    RELATION_FIELD_NUMBER: _ClassVar[int]
+    SCORE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    relation: Relation
+    score: float
+    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., score: _Optional[float] = ...) -> None: ...
+
+class Relation(_message.Message):
+    __slots__ = ("kind", "is_whole", "box", "transform", "differences", "is_edited", "other_is_edited")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    IS_WHOLE_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    TRANSFORM_FIELD_NUMBER: _ClassVar[int]
+    DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
+    IS_EDITED_FIELD_NUMBER: _ClassVar[int]
+    OTHER_IS_EDITED_FIELD_NUMBER: _ClassVar[int]
+    kind: CopyKind
+    is_whole: bool
+    box: BoundingBox
+    transform: _containers.RepeatedScalarFieldContainer[float]
+    differences: _containers.RepeatedScalarFieldContainer[Difference]
+    is_edited: bool
+    other_is_edited: bool
+    def __init__(self, kind: _Optional[_Union[CopyKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
+
+class BoundingBox(_message.Message):
+    __slots__ = ("left", "top", "width", "height")
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    TOP_FIELD_NUMBER: _ClassVar[int]
+    WIDTH_FIELD_NUMBER: _ClassVar[int]
+    HEIGHT_FIELD_NUMBER: _ClassVar[int]
+    left: float
+    top: float
+    width: float
+    height: float
+    def __init__(self, left: _Optional[float] = ..., top: _Optional[float] = ..., width: _Optional[float] = ..., height: _Optional[float] = ...) -> None: ...
 
 class Collection(_message.Message):
     __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector", "keep_places")
@@ -587,7 +693,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend", "file_attributes")
+    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend", "file_attributes", "find_copies")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -619,6 +725,7 @@ class NewImage(_message.Message):
     EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     AMEND_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    FIND_COPIES_FIELD_NUMBER: _ClassVar[int]
     id: str
     picture: bytes
     embedding: Embedding
@@ -629,17 +736,20 @@ class NewImage(_message.Message):
     embeddings: _containers.MessageMap[str, Embedding]
     amend: bool
     file_attributes: _containers.MessageMap[str, AttributeValue]
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
+    find_copies: bool
+    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_copies: bool = ...) -> None: ...
 
 class PutResult(_message.Message):
-    __slots__ = ("id", "effect", "error")
+    __slots__ = ("id", "effect", "error", "copies")
     ID_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    COPIES_FIELD_NUMBER: _ClassVar[int]
     id: str
     effect: PutEffect
     error: Status
-    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
+    copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
+    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
 
 class PutImagesRequest(_message.Message):
     __slots__ = ("collection", "images", "request_id")
@@ -873,7 +983,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors")
+    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors", "distinct", "include_hidden")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -886,6 +996,8 @@ class Query(_message.Message):
     ACCURACY_FIELD_NUMBER: _ClassVar[int]
     MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     VECTORS_FIELD_NUMBER: _ClassVar[int]
+    DISTINCT_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_HIDDEN_FIELD_NUMBER: _ClassVar[int]
     picture: bytes
     embedding: Embedding
     image_id: str
@@ -898,7 +1010,9 @@ class Query(_message.Message):
     accuracy: float
     min_relevance: float
     vectors: _containers.RepeatedCompositeFieldContainer[WeightedVector]
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ...) -> None: ...
+    distinct: bool
+    include_hidden: bool
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ..., distinct: bool = ..., include_hidden: bool = ...) -> None: ...
 
 class WeightedVector(_message.Message):
     __slots__ = ("name", "weight")
@@ -1487,6 +1601,163 @@ class DeleteModelRequest(_message.Message):
 class DeleteModelResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class DuplicateGroup(_message.Message):
+    __slots__ = ("group_id", "images")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    images: _containers.RepeatedCompositeFieldContainer[DuplicateImage]
+    def __init__(self, group_id: _Optional[str] = ..., images: _Optional[_Iterable[_Union[DuplicateImage, _Mapping]]] = ...) -> None: ...
+
+class DuplicateImage(_message.Message):
+    __slots__ = ("id", "relation", "keep", "reason", "decision", "file_attributes", "identical_to")
+    class FileAttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    ID_FIELD_NUMBER: _ClassVar[int]
+    RELATION_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    DECISION_FIELD_NUMBER: _ClassVar[int]
+    FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    IDENTICAL_TO_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    relation: Relation
+    keep: bool
+    reason: KeepReason
+    decision: Decision
+    file_attributes: _containers.MessageMap[str, AttributeValue]
+    identical_to: str
+    def __init__(self, id: _Optional[str] = ..., relation: _Optional[_Union[Relation, _Mapping]] = ..., keep: bool = ..., reason: _Optional[_Union[KeepReason, str]] = ..., decision: _Optional[_Union[Decision, str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., identical_to: _Optional[str] = ...) -> None: ...
+
+class FindDuplicatesRequest(_message.Message):
+    __slots__ = ("collection", "request_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class FindDuplicatesResponse(_message.Message):
+    __slots__ = ("job",)
+    JOB_FIELD_NUMBER: _ClassVar[int]
+    job: Job
+    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
+
+class ListDuplicatesRequest(_message.Message):
+    __slots__ = ("collection", "kind", "page_size", "page_token")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    kind: CopyKind
+    page_size: int
+    page_token: str
+    def __init__(self, collection: _Optional[str] = ..., kind: _Optional[_Union[CopyKind, str]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class ListDuplicatesResponse(_message.Message):
+    __slots__ = ("groups", "next_page_token", "counts")
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
+    groups: _containers.RepeatedCompositeFieldContainer[DuplicateGroup]
+    next_page_token: str
+    counts: _containers.RepeatedCompositeFieldContainer[CopyKindCount]
+    def __init__(self, groups: _Optional[_Iterable[_Union[DuplicateGroup, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., counts: _Optional[_Iterable[_Union[CopyKindCount, _Mapping]]] = ...) -> None: ...
+
+class CopyKindCount(_message.Message):
+    __slots__ = ("kind", "image_count", "hidden_count")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    HIDDEN_COUNT_FIELD_NUMBER: _ClassVar[int]
+    kind: CopyKind
+    image_count: int
+    hidden_count: int
+    def __init__(self, kind: _Optional[_Union[CopyKind, str]] = ..., image_count: _Optional[int] = ..., hidden_count: _Optional[int] = ...) -> None: ...
+
+class DecideDuplicatesRequest(_message.Message):
+    __slots__ = ("collection", "keep", "hide", "not_duplicates", "reset", "request_id", "show")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    HIDE_FIELD_NUMBER: _ClassVar[int]
+    NOT_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
+    RESET_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    SHOW_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    keep: _containers.RepeatedScalarFieldContainer[str]
+    hide: _containers.RepeatedScalarFieldContainer[str]
+    not_duplicates: _containers.RepeatedCompositeFieldContainer[ImageIds]
+    reset: _containers.RepeatedScalarFieldContainer[str]
+    request_id: str
+    show: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, collection: _Optional[str] = ..., keep: _Optional[_Iterable[str]] = ..., hide: _Optional[_Iterable[str]] = ..., not_duplicates: _Optional[_Iterable[_Union[ImageIds, _Mapping]]] = ..., reset: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., show: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ImageIds(_message.Message):
+    __slots__ = ("ids",)
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class DecideDuplicatesResponse(_message.Message):
+    __slots__ = ("session_token",)
+    SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    session_token: SessionToken
+    def __init__(self, session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+
+class SearchCopiesRequest(_message.Message):
+    __slots__ = ("collection", "picture", "image_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    picture: bytes
+    image_id: str
+    def __init__(self, collection: _Optional[str] = ..., picture: _Optional[bytes] = ..., image_id: _Optional[str] = ...) -> None: ...
+
+class SearchCopiesResponse(_message.Message):
+    __slots__ = ("copies",)
+    COPIES_FIELD_NUMBER: _ClassVar[int]
+    copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
+    def __init__(self, copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
+
+class ListCopiesRequest(_message.Message):
+    __slots__ = ("collection", "reference", "page_size", "page_token")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    REFERENCE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    reference: str
+    page_size: int
+    page_token: str
+    def __init__(self, collection: _Optional[str] = ..., reference: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class ListCopiesResponse(_message.Message):
+    __slots__ = ("images", "next_page_token", "checked_count", "skipped_count")
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    CHECKED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    images: _containers.RepeatedCompositeFieldContainer[CopiesOfImage]
+    next_page_token: str
+    checked_count: int
+    skipped_count: int
+    def __init__(self, images: _Optional[_Iterable[_Union[CopiesOfImage, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., checked_count: _Optional[int] = ..., skipped_count: _Optional[int] = ...) -> None: ...
+
+class CopiesOfImage(_message.Message):
+    __slots__ = ("id", "copies")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    COPIES_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
+    def __init__(self, id: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
 
 class ErrorInfo(_message.Message):
     __slots__ = ("reason", "domain", "metadata")

@@ -15,7 +15,7 @@ from omma._thumbnails import Thumbnails
 from omma._sync._connection import Connection
 from omma._sync._jobs import Jobs
 from omma.errors import PreconditionError, from_status, invalid_argument
-from omma.results import EFFECTS, Effect, Job
+from omma.results import Job, PutResult
 
 
 def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
@@ -31,10 +31,10 @@ class CollectionCalls:
         self._connection, self.name = connection, name
         self._thumbnails = Thumbnails(connection.settings, name)
 
-    def _put(self, image: pb.NewImage) -> Effect:
+    def _put(self, image: pb.NewImage) -> PutResult:
         return (self._put_many([image]))[0]
 
-    def _put_many(self, images: list[pb.NewImage]) -> list[Effect]:
+    def _put_many(self, images: list[pb.NewImage]) -> list[PutResult]:
         request = pb.PutImagesRequest(collection=self.name, images=images, request_id=new_request_id())
         response = self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
         self._connection.session.record(response.session_token)
@@ -43,7 +43,7 @@ class CollectionCalls:
                 if len(images) > 1:
                     error.add_note(f"The image {result.id!r} failed.")
                 raise error
-        return [EFFECTS[result.effect] for result in response.results]
+        return [PutResult._from_proto(result) for result in response.results]
 
     def _check_exists(self, attribute: str) -> None:
         exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))

@@ -1,33 +1,34 @@
 # Generated from omma/aio/_collection.py by `generate`. Do not edit.
-"""Stores, searches, reads and deletes the images of a collection."""
+"""Searches and reads the images of a collection."""
 
 from __future__ import annotations
 
 import builtins
 import warnings
-from collections.abc import Iterator, Callable, Iterable, Mapping
+from collections.abc import Iterator, Iterable, Mapping
 from typing import Any
 
-from omma import _filters, _ingest, _queries
+from omma import _filters, _queries
 from omma._filters import Where
-from omma._pictures import Picture, new_image
+from omma._pictures import Picture
 from omma._proto import api_pb2 as pb
 from omma._queries import Models, Order, Part, Query
 from omma._settings import new_request_id
-from omma._sources import Source
 from omma._values import check_ids, check_number, check_text
 from omma._sync._batches import answers
 from omma._sync._calls import warn_about_unknown
+from omma._sync._duplicates import Duplicates
 from omma._sync._models import CollectionModels
-from omma.errors import NotFoundError, invalid_argument
-from omma.results import CollectionInfo, Effect, Facet, Hits, Image, Images, Report, unknown_words_message
+from omma._sync._writes import CollectionWrites
+from omma.errors import NotFoundError
+from omma.results import CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
 
 # Images per call. Each may have 64 KiB of attributes, and all must fit into one message.
 _PAGE_SIZE = 250
-_MAX_DELETED_IDS = _MAX_PAGE_SIZE = 1000
+_MAX_PAGE_SIZE = 1000
 
 
-class Collection(CollectionModels):
+class Collection(CollectionWrites, CollectionModels):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
@@ -35,11 +36,16 @@ class Collection(CollectionModels):
 
     `where` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See `Where`.
 
-    `CollectionModels` has the methods that add and drop models.
+    `CollectionWrites` has the methods that store and delete images, and `CollectionModels` those that add and drop models.
     """
 
     def __repr__(self) -> str:
         return f"<collection {self.name} at {self._connection.settings.target}>"
+
+    @property
+    def duplicates(self) -> Duplicates:
+        """Finds duplicates and copies, and stores decisions about them."""
+        return Duplicates(self._connection, self.name)
 
     def info(self) -> CollectionInfo:
         """Returns the properties and the number of images. Raises NotFoundError if the collection does not exist."""
@@ -65,85 +71,6 @@ class Collection(CollectionModels):
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
-    def put(
-        self, id: str, picture: Picture | None, attributes: Mapping[str, Any] | None = None, /, **more: Any
-    ) -> Effect:
-        """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
-        searches find it.
-
-        - `id`: 1 to 256 bytes of UTF-8 without control characters.
-        - `attributes`: up to 64 texts, numbers, booleans, times, or lists of texts, as a dict or as keyword arguments. Times
-          without a time zone are in UTC. None is skipped.
-        - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
-
-        Returns `created`, `replaced` or `unchanged`. Raises InvalidArgumentError if the picture cannot be decoded.
-        """
-        # Reading and encoding a picture would hold up other tasks.
-        return self._put(new_image(id, picture, attributes, more))
-
-    def put_if(
-        self,
-        stored: Image | None,
-        id: str,
-        picture: Picture | None,
-        attributes: Mapping[str, Any] | None = None,
-        /,
-        **more: Any,
-    ) -> Effect:
-        """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
-        none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
-        """
-        image = new_image(id, picture, attributes, more)
-        image.if_match, image.if_absent = stored.etag if stored else "", not stored
-        return self._put(image)
-
-    def ingest(
-        self,
-        source: Source,
-        *,
-        prefix: str = "",
-        attributes: Callable[[str], Mapping[str, Any]] | None = None,
-        replace: bool = False,
-        replace_attributes: bool = False,
-        reencode: bool = False,
-        progress: bool | None = None,
-    ) -> Report:
-        """Stores many images.
-
-        - `source`: a folder, a DataFrame, a Hugging Face dataset, or an iterable of `(id, picture)` or `(id, picture,
-          attributes)`. See `Source`.
-        - `prefix`: prepended to each id, such as `camera-b/`.
-        - `attributes`: a function that returns more attributes for an id.
-        - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
-          folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
-        - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
-        - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
-          writes go on. Pictures whose embedding changes count as replaced.
-        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
-
-        Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
-        continues after the server restarts. Run it again at any time: images that are already stored are skipped, unless a
-        new model needs their pictures.
-
-        Raises errors that concern all images, such as a full disk.
-        """
-        ingest = _ingest.Ingest(
-            self._connection.settings,
-            self._connection.session,
-            self.name,
-            source,
-            prefix=prefix,
-            attributes=attributes,
-            replace=replace,
-            replace_attributes=replace_attributes,
-            reencode=reencode,
-            progress=progress,
-        )
-        try:
-            return ingest.run()
-        finally:
-            ingest.stop()
-
     def search(
         self,
         picture: Picture | None = None,
@@ -162,6 +89,8 @@ class Collection(CollectionModels):
         min_relevance: float | None = None,
         group_by: str | None = None,
         group_size: int = 1,
+        distinct: bool = False,
+        hidden: bool = False,
         accuracy: float | None = None,
         partial: bool = False,
     ) -> Hits:
@@ -185,6 +114,8 @@ class Collection(CollectionModels):
         - `min_score`: the lowest score to return, from -1 to 1.
         - `min_relevance`: the lowest relevance to return, from 0 to 1. With 0.5, only images that really match remain.
         - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per product.
+        - `distinct`: only the best hit of each group that `duplicates.find` has found. Not together with `group_by`.
+        - `hidden`: also find images that `duplicates.hide` has hidden.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
         - `partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
@@ -195,7 +126,7 @@ class Collection(CollectionModels):
         target = {"picture": picture, "like": like, "text": text, "embedding": embedding, "more": more, "less": less}
         options = {"parts": parts, "model": model, "k": k, "where": where, "accuracy": accuracy}
         least = {"min_score": min_score, "min_relevance": min_relevance}
-        grouping = {"group_by": group_by, "group_size": group_size}
+        grouping = {"group_by": group_by, "group_size": group_size, "distinct": distinct, "hidden": hidden}
         # Reading and encoding a picture would hold up other tasks.
         query = _queries.create_query(target | options | least | grouping)
         request = pb.SearchRequest(
@@ -360,37 +291,3 @@ class Collection(CollectionModels):
         if not facet:
             self._check_exists(attribute)
         return facet
-
-    def delete(self, *ids: str | Iterable[str], where: Where | None = None) -> int:
-        """Deletes images by id, or all that satisfy a filter. Returns the number of deleted images.
-
-        - `ids`: ids, or lists of them.
-
-        Raises InvalidArgumentError if the filter matches all images, because a misspelled attribute may be the reason. To
-        delete all images, delete the collection.
-        """
-        if (where is None) == (not ids):
-            raise invalid_argument("pass either ids or where=")
-        if where is not None:
-            return self._delete_matching(where)
-        all_ids = [id for some in ids for id in ([some] if isinstance(some, str) else check_ids(some))]
-        # All calls are about the collection of the first one, even if its alias is switched.
-        deleted = uid = 0
-        for begin in range(0, len(all_ids), _MAX_DELETED_IDS):
-            batch = all_ids[begin : begin + _MAX_DELETED_IDS]
-            request = pb.DeleteImagesRequest(
-                collection=self.name, collection_uid=uid, ids=batch, request_id=new_request_id()
-            )
-            response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
-            self._connection.session.record(response.session_token)
-            deleted, uid = deleted + response.deleted_count, response.collection_uid
-        return deleted
-
-    def delete_if(self, stored: Image) -> bool:
-        """Deletes an image, unless another client has changed or deleted it since it was read. Returns whether it did."""
-        request = pb.DeleteImagesRequest(
-            collection=self.name, ids=[stored.id], if_match={stored.id: stored.etag}, request_id=new_request_id()
-        )
-        response = self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
-        self._connection.session.record(response.session_token)
-        return response.deleted_count > 0

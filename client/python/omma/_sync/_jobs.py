@@ -18,8 +18,8 @@ _WAKE_TIME = 10
 
 
 class Jobs:
-    """The jobs of a cluster: `Client.jobs`. `add_model` and `delete(where=…)` start them. A job runs at a lower priority
-    than requests, and goes on after any failure, whether or not a program waits for it.
+    """The jobs of a cluster: `Client.jobs`. `add_model`, `delete(where=…)` and `duplicates.find` start them. A job runs at
+    a lower priority than requests, and goes on after any failure, whether or not a program waits for it.
 
     The methods take a `Job` or its id. They raise NotFoundError if the job does not exist, or ended long ago.
     """

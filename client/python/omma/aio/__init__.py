@@ -6,12 +6,25 @@ async with omma.aio.connect() as db:
     hits = await photos.search("query.jpg")
 ```
 
-All functions and methods have the same names and arguments as in `omma`. Use `async for` with `photos.list()`. `ingest` runs
-in a separate thread.
+All functions and methods have the same names and arguments as in `omma`. Use `async for` with `photos.list()`,
+`duplicates.groups()` and `duplicates.copies_in(…)`. `ingest` runs in a separate thread.
 """
 
 from omma.aio._client import Client, connect, local
 from omma.aio._collection import Collection
+from omma.aio._duplicates import CopiesIn, Duplicates
 from omma.aio._jobs import Jobs
+from omma.aio._models import CollectionModels
+from omma.aio._writes import CollectionWrites
 
-__all__ = ["Client", "Collection", "Jobs", "connect", "local"]
+__all__ = [
+    "Client",
+    "Collection",
+    "CollectionModels",
+    "CollectionWrites",
+    "CopiesIn",
+    "Duplicates",
+    "Jobs",
+    "connect",
+    "local",
+]

@@ -14,7 +14,7 @@ from omma._thumbnails import Thumbnails
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
 from omma.errors import PreconditionError, from_status, invalid_argument
-from omma.results import EFFECTS, Effect, Job
+from omma.results import Job, PutResult
 
 
 def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
@@ -30,10 +30,10 @@ class CollectionCalls:
         self._connection, self.name = connection, name
         self._thumbnails = Thumbnails(connection.settings, name)
 
-    async def _put(self, image: pb.NewImage) -> Effect:
+    async def _put(self, image: pb.NewImage) -> PutResult:
         return (await self._put_many([image]))[0]
 
-    async def _put_many(self, images: list[pb.NewImage]) -> list[Effect]:
+    async def _put_many(self, images: list[pb.NewImage]) -> list[PutResult]:
         request = pb.PutImagesRequest(collection=self.name, images=images, request_id=new_request_id())
         response = await self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
         self._connection.session.record(response.session_token)
@@ -42,7 +42,7 @@ class CollectionCalls:
                 if len(images) > 1:
                     error.add_note(f"The image {result.id!r} failed.")
                 raise error
-        return [EFFECTS[result.effect] for result in response.results]
+        return [PutResult._from_proto(result) for result in response.results]
 
     async def _check_exists(self, attribute: str) -> None:
         exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))

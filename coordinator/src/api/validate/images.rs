@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{FIRST_VECTOR, InvalidName};
@@ -49,7 +50,11 @@ pub(crate) fn image(
     attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
     list_strings(&format!("{path}.attributes"), &image.attributes, limits)?;
     name_lengths(&format!("{path}.attributes"), &image.attributes)?;
-    if let Some(name) = image.attributes.keys().find(|name| name.starts_with(file_attributes::RESERVED)) {
+    if let Some(name) = image
+        .attributes
+        .keys()
+        .find(|name| name.starts_with(file_attributes::RESERVED) || name.starts_with(marks::RESERVED))
+    {
         return Err(ApiError::field(format!("{path}.attributes"), format!("has the name {name:?}, which is Omma's")));
     }
     of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;

@@ -89,9 +89,9 @@ function parsed(text) {
   return JSON.parse(text, /[:,[]-?\d{16}/.test(text) ? exact : undefined);
 }
 
-const json = async (...all) => parsed(await (await request(...all)).text());
-const posted = (body, options) => ({ ...options, method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } });
-const at = (collection, rest = '') => `v1/collections/${coded(collection)}${rest}`;
+export const json = async (...all) => parsed(await (await request(...all)).text());
+export const posted = (body, options) => ({ ...options, method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } });
+export const at = (collection, rest = '') => `v1/collections/${coded(collection)}${rest}`;
 
 export async function collections() {
   const all = [];

@@ -26,6 +26,8 @@ let loading = null;
 const latest = () => loading ?? current;
 let turn = 0;
 let running = null;
+/** The promised view of the duplicates, once it was asked for. */
+let duplicates = null;
 
 const info = (name = current?.collection) => known.find((one) => one.name === name);
 const wall = new Wall($('#hits'), panel, { open: (hit) => openHit(hit.id), act: (what, hit, tile) => act(what, hit.id, $('img', tile)) });
@@ -37,7 +39,7 @@ const jobLine = new JobLine($('#job'), async (name) => {
 });
 
 function stateFrom(wanted) {
-  const state = { filter: '', under: '', query: null, text: '', marks: [], models: [], alike: false, ...wanted };
+  const state = { filter: '', under: '', query: null, text: '', marks: [], models: [], alike: false, distinct: false, ...wanted };
   state.alike &&= hasQuery(state);
   return state;
 }
@@ -170,13 +172,13 @@ function reframe(part) {
   state.part = part;
   searchFramed();
   clearTimeout(writing);
-  writing = setTimeout(() => state === current && viewer.id === null && !readAddress().cluster && history.replaceState(history.state, '', addressOf(state)), 300);
+  writing = setTimeout(() => state === current && viewer.id === null && !readAddress().view && history.replaceState(history.state, '', addressOf(state)), 300);
 }
 
 /** Starts another search in the same collection, with the same filter and models. */
 function newSearch(wanted, options) {
-  const { collection, filter, under, models, alike } = latest();
-  return go({ collection, filter, under, models, alike, ...wanted }, options);
+  const { collection, filter, under, models, alike, distinct } = latest();
+  return go({ collection, filter, under, models, alike, distinct, ...wanted }, options);
 }
 /** Repeats the search with some changes. */
 const refine = (change, options) => go({ ...latest(), scroll: 0, ...change }, options);
@@ -210,7 +212,7 @@ function stepHit(way) {
 }
 
 async function take(files) {
-  if (readAddress().cluster) leaveCluster();
+  if (readAddress().view) await leaveView();
   if (!current) return;
   if (!panel.classList.contains('empty')) {
     await newSearch({ query: { file: files[0], name: files[0].name } });
@@ -222,9 +224,28 @@ async function take(files) {
   tellError(problems.slice(0, 3).join(' '));
 }
 
-function leaveCluster() {
-  history.pushState(historyOf(current), '', current ? addressOf(current) : location.pathname);
-  restoreFromUrl();
+function leaveView() {
+  const { collection } = readAddress().state;
+  // The view of the duplicates may have gone to another collection.
+  const state = current && (!collection || collection === current.collection) ? current : null;
+  history.pushState(historyOf(state), '', addressOf(state ?? stateFrom({ collection })));
+  return restoreFromUrl();
+}
+
+/** Shows or leaves the view of the duplicates. Its script is loaded when it is first needed. */
+async function showDuplicates({ view, kind, state }) {
+  if (view !== 'duplicates') return duplicates?.then((loaded) => loaded?.leave());
+  // Earlier answers may have pictures that are hidden now.
+  const changed = () => states.forEach((one) => { one.stale = hasQuery(one); });
+  duplicates ??= import('./duplicates.js').then(({ open }) => open($('#duplicates'), changed)).catch(() => {
+    $('#duplicates').textContent = 'This view could not be loaded. Please reload the page.';
+  });
+  const collection = info(state.collection)?.name ?? await firstFull();
+  await refresh(collection);
+  const loaded = await duplicates;
+  if (readAddress().view !== view) return;
+  showPlace(known, collection);
+  loaded?.show(collection, kind);
 }
 
 /** The first collection that has pictures, if one of the first ten does; otherwise the first. */
@@ -239,11 +260,14 @@ async function firstFull() {
 /** Shows the state in the URL. Restores earlier states. `ahead`: the promised answer, if the search has started already. */
 async function restoreFromUrl(ahead) {
   const to = readAddress();
-  $('#search').hidden = to.cluster;
-  $('#cluster').hidden = !to.cluster;
-  document.body.classList.toggle('at-cluster', to.cluster);
-  cluster.show(to.cluster);
-  if (to.cluster) return;
+  for (const view of ['search', 'cluster', 'duplicates']) {
+    const isShown = view === (to.view ?? 'search');
+    $(`#${view}`).hidden = !isShown;
+    document.body.classList.toggle(`at-${view}`, isShown);
+  }
+  cluster.show(to.view === 'cluster');
+  showDuplicates(to);
+  if (to.view) return;
   const state = states.get(history.state?.key);
   const was = viewer.id;
   if (!state) {
@@ -253,6 +277,8 @@ async function restoreFromUrl(ahead) {
     await go({ ...to.state, collection }, { how: 'replace', ahead: collection === asked ? ahead : null });
     if (asked && asked !== collection) tellError(`There is no collection ${asked} here.`);
     if (lost) tellError('Your picture is not kept in the address. Please drop it again.');
+  } else if (state.stale) {
+    await go({ ...state, stale: false }, { how: 'replace' });
   } else if (state !== current) {
     // Going back cancels a running search.
     turn += 1;
@@ -261,6 +287,7 @@ async function restoreFromUrl(ahead) {
     await wall.prepare(state.answer.hits, state.collection);
     render(state);
   } else if (to.show === null) {
+    showPlace(known, current.collection);
     const close = () => {
       viewer.close();
       scrollTo({ top: current.scroll ?? 0, behavior: 'instant' });
@@ -280,7 +307,7 @@ async function start() {
     tellError('The server is slow to answer.');
   }, 1500);
   const to = readAddress();
-  const ahead = to.cluster ? null : askAhead(stateFrom(to.state));
+  const ahead = to.view ? null : askAhead(stateFrom(to.state));
   try {
     known = await collections();
     known.forEach(knowSource);
@@ -300,20 +327,21 @@ $('#unloaded').remove();
 history.scrollRestoration = 'manual';
 addEventListener('popstate', () => restoreFromUrl());
 addEventListener('scroll', () => {
-  if (current && viewer.id === null && !readAddress().cluster) current.scroll = scrollY;
+  if (current && viewer.id === null && !readAddress().view) current.scroll = scrollY;
 }, { passive: true });
 for (const link of [$('#home'), $('#back')]) {
   link.addEventListener('click', (event) => {
     event.preventDefault();
-    if (readAddress().cluster) leaveCluster();
+    if (readAddress().view) leaveView();
     else if (current) go({ collection: current.collection });
   });
 }
 $('#choose').addEventListener('click', choosePicture);
 startBar({
   choose: (collection) => {
-    const { query, image, part, text, alike } = latest();
-    go({ collection, text, alike, ...(query?.file && { query, image, part }) });
+    if (readAddress().view) return location.assign(`${addressOf(stateFrom({ collection }))}#/duplicates`);
+    const { query, image, part, text, alike, distinct } = latest();
+    return go({ collection, text, alike, distinct, ...(query?.file && { query, image, part }) });
   },
   ask,
   narrow: (filter) => current && (loading || filter !== current.filter) && refine({ filter }),

@@ -40,7 +40,7 @@ export function showPlace(known, collection) {
   const chosen = known.find(({ name }) => name === collection);
   const total = Number(chosen?.image_count ?? NaN);
   $('#place').hidden = !known.length;
-  for (const part of ['#ask', '#only']) $(part).hidden = total === 0 || !known.length;
+  for (const part of ['#ask', '#only', '#to-duplicates']) $(part).hidden = total === 0 || !known.length;
   const list = $('#collection');
   // Replacing the options would close an open list.
   const names = ({ name, value }) => name || value;

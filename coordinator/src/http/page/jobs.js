@@ -9,16 +9,17 @@ const FIRST = 500;
 /** Most ended jobs in the list. */
 const ENDED = 3;
 
-const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
+export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
 const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 const total = (job) => job.done_count + job.remaining_count + job.skipped_count;
-const title = ({ vector, kind }) => (kind === 'fill_vector' ? `Adding ${vector}` : 'Deleting by filter');
+const title = ({ vector, kind }) => ({ fill_vector: `Adding ${vector}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
 
 /** How far a job is, as phrases. */
-function phrases(job) {
+export function phrases(job) {
   const { state, done_count: done, skipped_count: skipped, time_left: left } = job;
   const lacking = `${plural(skipped, 'picture')} without a thumbnail must be indexed again`;
   if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
+  if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
   return [
     state !== 'running' && state,
     hasEnded(job) ? plural(done, 'picture') : total(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && 'starting',
@@ -27,7 +28,7 @@ function phrases(job) {
   ].filter(Boolean).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
 }
 
-function fill(bar, job) {
+export function fill(bar, job) {
   Object.assign(bar, { max: total(job) || 1, value: job.done_count, ariaLabel: title(job), hidden: !isUnderway(job) });
 }
 

@@ -109,7 +109,7 @@ function thumb(collection, id) {
 
 /** Shows the query in the collection `info`. `refine({ … })` repeats the search with these changes. */
 export function showQuery(panel, state, info, { changed, refine, clear }) {
-  const { collection, query, text, marks, alike, answer } = state;
+  const { collection, query, text, marks, alike, distinct, answer } = state;
   panel.className = query ? 'query' : 'strip';
   const [picture, part] = query ? framed(panel, state, changed) : [];
   const chips = marks.map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(collection, mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
@@ -124,6 +124,7 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
     el('p', { className: 'acts' },
       modelSwitch(info, state, (models) => refine({ models })),
       (alike || answer.hits[0]?.relevance != null) && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
+      el('label', { title: 'One picture of each group of duplicates' }, el('input', { id: 'distinct', type: 'checkbox', checked: distinct, onchange: () => refine({ distinct: !distinct }) }), 'One of each'),
       button('Start over', clear)),
   ].filter(Boolean));
 }

@@ -1,5 +1,5 @@
 // Turns a state of the page into a search. A state is:
-// { collection, filter, query: null | { like } | { file, name }, image, part, text, marks: [{ id, way }], models, alike, answer, scroll }.
+// { collection, filter, query: null | { like } | { file, name }, image, part, text, marks: [{ id, way }], models, alike, distinct, answer, scroll }.
 import { list, search } from './api.js';
 import { cutOut } from './crop.js';
 import { thumbnail } from './thumbnails.js';
@@ -46,7 +46,7 @@ async function all(collection, options, signal) {
 }
 
 export async function answerTo(state, signal) {
-  const { collection, filter, query, image, part, text, marks, models, alike } = state;
+  const { collection, filter, query, image, part, text, marks, models, alike, distinct } = state;
   const narrowed = filter ? { filter } : {};
   if (!hasQuery(state)) return all(collection, narrowed, signal);
   const file = query?.file;
@@ -57,5 +57,5 @@ export async function answerTo(state, signal) {
     text && { text },
     ...marks.map(({ id, way }) => ({ like: id, weight: WEIGHTS[way] })),
   ];
-  return search(collection, parts.filter(Boolean), { k: 1000, models, ...narrowed, ...(alike && { min_relevance: ALIKE }), signal });
+  return search(collection, parts.filter(Boolean), { k: 1000, models, ...narrowed, ...(alike && { min_relevance: ALIKE }), ...(distinct && { distinct }), signal });
 }

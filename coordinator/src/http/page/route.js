@@ -1,4 +1,4 @@
-// Reads and writes the page's state in the URL: collection, words, stored pictures, models, filter, and the open picture.
+// Reads and writes the page's state in the URL: view, collection, words, stored pictures, models, filter, the open picture.
 
 const rounded = (value) => Math.round(value * 1000) / 1000;
 
@@ -17,12 +17,15 @@ export function readAddress() {
     filter: given.get('filter') ?? '',
     under: given.get('under') ?? '',
     alike: given.has('alike'),
+    distinct: given.has('distinct'),
   };
-  return { cluster: location.hash === '#/cluster' || given.get('view') === 'cluster', state, show: given.get('show') };
+  // Without a view, the page shows the pictures.
+  const [, view, kind] = /^#\/(cluster|duplicates)(?:\/(\w+))?$/.exec(location.hash || `#/${given.get('view')}`) ?? [];
+  return { view, kind, state, show: given.get('show') };
 }
 
 /** The URL of a state. It cannot contain an uploaded picture. */
-export function addressOf({ collection, query, part, text, marks, models, filter, under, alike }, show = null) {
+export function addressOf({ collection, query, part, text, marks, models, filter, under, alike, distinct }, show = null) {
   const given = new URLSearchParams();
   if (collection) given.set('collection', collection);
   if (query?.like !== undefined) {
@@ -35,6 +38,7 @@ export function addressOf({ collection, query, part, text, marks, models, filter
   if (filter) given.set('filter', filter);
   if (under) given.set('under', under);
   if (alike) given.set('alike', 1);
+  if (distinct) given.set('distinct', 1);
   if (show !== null) given.set('show', show);
   return given.size ? `?${given}` : location.pathname;
 }

@@ -4,6 +4,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
+use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
@@ -143,6 +144,26 @@ impl As<'_> {
             "PauseJob" => jobs.pause_job(pb::PauseJobRequest::default()).await.map(drop),
             "ResumeJob" => jobs.resume_job(pb::ResumeJobRequest::default()).await.map(drop),
             "CancelJob" => jobs.cancel_job(pb::CancelJobRequest::default()).await.map(drop),
+            other => self.call_duplicates(other, collection).await,
+        }
+    }
+
+    async fn call_duplicates(&self, rpc: &str, collection: String) -> Result<(), Status> {
+        let mut to = DuplicateServiceClient::new(self.link());
+        match rpc {
+            "FindDuplicates" => {
+                to.find_duplicates(pb::FindDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "ListDuplicates" => {
+                to.list_duplicates(pb::ListDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "DecideDuplicates" => {
+                to.decide_duplicates(pb::DecideDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "SearchCopies" => {
+                to.search_copies(pb::SearchCopiesRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "ListCopies" => to.list_copies(pb::ListCopiesRequest { collection, ..Default::default() }).await.map(drop),
             other => panic!("{other} is new: add a call of it here"),
         }
     }

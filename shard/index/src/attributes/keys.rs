@@ -39,6 +39,13 @@ impl Keys {
         self.full.get(row / CHUNK).map_or_else(|| self.growing[row % CHUNK], |chunk| chunk[row % CHUNK])
     }
 
+    /// Number of rows with keys up to `key`.
+    pub(super) fn rows_until(&self, key: u64) -> u32 {
+        let chunk = self.full.partition_point(|chunk| chunk[CHUNK - 1] <= key);
+        let keys = self.full.get(chunk).map_or(self.growing.as_slice(), |chunk| chunk);
+        (chunk * CHUNK + keys.partition_point(|&own| own <= key)) as u32
+    }
+
     pub(super) fn row_of(&self, key: u64) -> Option<u32> {
         let (chunk, keys) = match self.growing.first() {
             Some(&first) if first <= key => (self.full.len(), self.growing.as_slice()),

@@ -142,6 +142,16 @@ impl AttributeIndex {
         self.fields.get(attribute).is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
     }
 
+    /// Whether a record has an attribute. Takes microseconds.
+    pub fn has_any(&self, attribute: &str) -> bool {
+        self.fields.get(attribute).is_some_and(|field| field.present.among(&self.living).0 > 0)
+    }
+
+    /// Number of records with keys above `after`, up to `last`. Takes microseconds.
+    pub fn count_between(&self, after: u64, last: u64) -> u64 {
+        self.living.range_cardinality(self.keys.rows_until(after)..self.keys.rows_until(last.max(after)))
+    }
+
     /// Approximate memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let fields = self.fields.iter().map(|(name, field)| name.capacity() + field.memory_bytes());

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use omma_common::duplicates::marks;
 use omma_common::file_attributes;
 use omma_common::ids::{FIRST_VECTOR, VectorId};
 use omma_common::slot::slot_of;
@@ -92,6 +93,9 @@ fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord)
     if record.amends {
         add(hasher, b"amends");
     }
+    if let Some(mark) = &record.mark {
+        add(hasher, &mark.encode_to_vec());
+    }
     if let Some(etag) = &record.expected_etag {
         add(hasher, etag.as_bytes());
     }
@@ -118,7 +122,7 @@ pub(super) fn add_sent<'a>(
     if attributes.contains_key(file_attributes::RESERVED) {
         file_attributes::split(attributes.to_mut());
     }
-    let sent = attributes.iter().filter(|(name, _)| *name != COLOURS);
+    let sent = attributes.iter().filter(|(name, _)| *name != COLOURS && !name.starts_with(marks::RESERVED));
     add(hasher, &sent.clone().count().to_le_bytes());
     for (name, value) in sent {
         add(hasher, name.as_bytes());

@@ -1,5 +1,6 @@
 //! Reads whole images: records with their embeddings and thumbnails.
 
+use omma_common::duplicates::marks;
 use omma_common::file_attributes;
 use omma_common::ids::FIRST_VECTOR;
 use omma_common::vector;
@@ -23,6 +24,8 @@ pub struct ImageFields<'a> {
     pub embedding: bool,
     /// Its thumbnail.
     pub thumbnail: bool,
+    /// Its marks, among the attributes.
+    pub marks: bool,
     /// The collection's vectors, for their names.
     pub names: &'a [NamedVector],
 }
@@ -79,6 +82,9 @@ impl Images {
         let named = named.filter_map(|vector| Some(returned(vector.id)?.map(|found| (vector.name.clone(), found))));
         let etag = etag::of(&stored, collection, &embeddings);
         let mut attributes = without_colours(stored.attributes);
+        if !fields.marks {
+            marks::split(&mut attributes);
+        }
         Ok(Some(Image {
             etag,
             needs_picture: may_need_picture && vectors().any(|(id, v)| !v.is_supplied && !embeddings.contains_key(id)),

@@ -1,6 +1,7 @@
 //! Reads of one replica: by id, lists, counts and searches.
 
 pub(super) mod count;
+pub(super) mod duplicates;
 pub(super) mod expiry;
 mod fusion;
 pub(super) mod get;

@@ -13,7 +13,6 @@ use omma_common::error::ApiError;
 use omma_common::ids::VectorId;
 use omma_proto::internal::v1::{CollectionEntry, EncodePictureRequest, PutRecord};
 use omma_proto::v1::PutEffect;
-use tokio::sync::Semaphore;
 
 use super::{STEP_TIME, Step};
 use crate::group::state_machine::StateError;
@@ -29,7 +28,7 @@ const IN_FLIGHT_ON_GPU: usize = 32;
 const ENCODE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
-    pub(super) async fn fill(&mut self, vector: VectorId, fills: &Semaphore) -> Result<(), ApiError> {
+    pub(super) async fn fill(&mut self, vector: VectorId) -> Result<(), ApiError> {
         let (uid, (entry, space_id)) = (self.uid, self.collection(vector)?);
         if self.shard.state.collection(uid).is_none_or(|stored| stored.last_vector_id < vector) {
             // From now on, the group refuses puts that were prepared without the vector.
@@ -48,7 +47,7 @@ impl Step<'_> {
             // These hold if the step fails.
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
             self.node.check_can_store(self.shard, uid)?;
-            let turn = fills.acquire().await;
+            let turn = self.turns.fills.acquire().await;
             let embeddings = self.encode(&thumbnails, &space_id).await;
             drop(turn);
             unusable = self.store(vector, &thumbnails, embeddings).await?;

@@ -2,6 +2,7 @@
 //! group (`metadata/jobs.rs`). A step can be repeated without harm, so any later leader goes on from the latest report.
 
 mod delete;
+mod duplicates;
 mod fill;
 mod progress;
 mod report;
@@ -16,7 +17,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{JobEntry, JobPart};
+use omma_proto::internal::v1::{DuplicatesStage, JobEntry, JobPart};
 use tokio::sync::Semaphore;
 
 use self::report::Reporter;
@@ -31,12 +32,21 @@ const TICK: Duration = Duration::from_millis(250);
 /// Wait after a step that failed.
 const RETRY_WAIT: Duration = Duration::from_millis(500);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Steps of one node that have pictures encoded at once. The second one keeps the encoders busy while the first one stores.
-const CONCURRENT_FILLS: usize = 2;
+
+/// Limits the steps that one node takes at once.
+struct Turns {
+    /// Two: the second one keeps the encoders busy while the first one stores.
+    fills: Semaphore,
+    /// One: its searches have the priority of requests.
+    matches: Semaphore,
+    /// One: it holds all matches of a collection.
+    groupings: Semaphore,
+}
 
 /// What a step works on.
 struct Step<'a> {
     node: &'a Node,
+    turns: &'a Turns,
     shard: &'a LocalReplica,
     uid: u64,
     /// Those of the group.
@@ -49,7 +59,8 @@ struct Step<'a> {
 
 /// Runs as long as the node.
 pub(super) async fn drive(node: &Node) {
-    let (fills, mut changes) = (Semaphore::new(CONCURRENT_FILLS), node.metadata.watch());
+    let turns = Turns { fills: Semaphore::new(2), matches: Semaphore::new(1), groupings: Semaphore::new(1) };
+    let mut changes = node.metadata.watch();
     let (mut workers, mut running) = (FuturesUnordered::new(), HashSet::new());
     loop {
         let metadata = changes.borrow_and_update().clone();
@@ -57,9 +68,9 @@ pub(super) async fn drive(node: &Node) {
             let group = shard.replica.group();
             for job in metadata.jobs.iter().filter(|job| progress::has_work(&metadata, job, group)) {
                 if running.insert((job.id, group)) {
-                    let (id, fills) = (job.id, &fills);
+                    let (id, turns) = (job.id, &turns);
                     workers.push(async move {
-                        work(node, id, group, fills).await;
+                        work(node, id, group, turns).await;
                         (id, group)
                     });
                 }
@@ -75,7 +86,7 @@ pub(super) async fn drive(node: &Node) {
 }
 
 /// Takes steps for as long as this node leads the group, and the job has work in it.
-async fn work(node: &Node, id: u64, group: GroupId, fills: &Semaphore) {
+async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
     let mut reporter = Reporter::new(node, id);
     let mut part = JobPart::default();
     loop {
@@ -88,14 +99,23 @@ async fn work(node: &Node, id: u64, group: GroupId, fills: &Semaphore) {
             part = progress::resume(job, group, slots);
         }
         let (begun, slots) = (Instant::now(), slot_set(slots));
-        let mut step = Step { node, shard: &shard, uid: job.collection_uid, slots, part: &mut part, done_count: 0 };
-        let (result, done_count) = (step.take(job, fills).await, step.done_count);
+        let mut step =
+            Step { node, turns, shard: &shard, uid: job.collection_uid, slots, part: &mut part, done_count: 0 };
+        let (result, done_count) = (step.take(job).await, step.done_count);
         drop(shard);
         let took = begun.elapsed();
         progress::note_step(&mut part, done_count, took, result.as_ref().err());
         reporter.note_step(job, &mut part, done_count).await;
         let wait = match result {
             Err(_) => RETRY_WAIT,
+            // The next stage should not wait.
+            Ok(()) if matches!(job.work, Some(Work::FindDuplicates(_))) => {
+                if part.finished {
+                    TICK
+                } else {
+                    Duration::ZERO
+                }
+            }
             // Looking for work may be dear while slots move.
             Ok(()) if part.finished && done_count == 0 => (took * 10).clamp(TICK, 10 * STEP_TIME),
             Ok(()) if part.finished => TICK,
@@ -106,14 +126,18 @@ async fn work(node: &Node, id: u64, group: GroupId, fills: &Semaphore) {
 }
 
 impl Step<'_> {
-    async fn take(&mut self, job: &JobEntry, fills: &Semaphore) -> Result<(), ApiError> {
+    async fn take(&mut self, job: &JobEntry) -> Result<(), ApiError> {
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
                 // This node's metadata may not show yet that the job is cancelled.
                 report::confirm(self.node, job.id).await?;
                 self.delete(filter).await
             }
-            Some(Work::FillVector(vector)) => self.fill(*vector, fills).await,
+            Some(Work::FillVector(vector)) => self.fill(*vector).await,
+            Some(Work::FindDuplicates(stage)) if *stage == DuplicatesStage::Grouping as i32 => {
+                self.form_groups(job.id).await
+            }
+            Some(Work::FindDuplicates(_)) => self.match_images().await,
             None => Err(ApiError::new(Reason::Internal, "this version does not know the kind of the job")),
         }
     }

@@ -7,7 +7,7 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, JobPart, Metadata, SlotRange};
 
-use crate::metadata::jobs::may_step;
+use crate::metadata::jobs::{GROUPING, may_step};
 
 /// Most bytes of a problem's description in the metadata.
 const MAX_PROBLEM_BYTES: usize = 256;
@@ -24,6 +24,9 @@ fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item
 
 /// Whether the group's leader takes steps of the job. A vector is filled until its job ends, since further images may lack it.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
+    if job.work == GROUPING {
+        return may_step(job) && slots_of(metadata, group).iter().any(|range| range.first == 0);
+    }
     let goes_on = matches!(job.work, Some(Work::FillVector(_)));
     may_step(job) && parts_in(job, slots_of(metadata, group)).any(|part| goes_on || !part.finished)
 }
@@ -35,7 +38,9 @@ pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> Job
     let earliest =
         parts.clone().min_by_key(|part| part.cursor).filter(|_| parts.clone().all(|part| part.group_id == group));
     let remaining_count = parts.clone().map(|part| part.remaining_count).sum();
-    JobPart { slots: slots.to_vec(), group_id: group, remaining_count, ..earliest.cloned().unwrap_or_default() }
+    let part =
+        JobPart { slots: slots.to_vec(), group_id: group, remaining_count, ..earliest.cloned().unwrap_or_default() };
+    JobPart { finished: part.finished || job.work == GROUPING, ..part }
 }
 
 /// Updates the rate and the problem of `part` after a step.

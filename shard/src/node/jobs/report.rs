@@ -7,7 +7,9 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob};
+use omma_proto::internal::v1::{
+    CompleteDuplicates, JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob,
+};
 
 use super::{PROPOSAL_TIMEOUT, progress};
 use crate::node::{Node, peers};
@@ -53,18 +55,28 @@ impl<'a> Reporter<'a> {
         (part.report_time, self.reported_at) = (Some(SystemTime::now().into()), Some(Instant::now()));
         let done_count = std::mem::take(&mut self.done_count);
         // If the report is lost, so is its count. The next one says how far the job is.
-        let _ = propose(self.node, ReportJob { job_id: self.job_id, part: Some(part.clone()), done_count }).await;
+        let _ = propose(
+            self.node,
+            Command::ReportJob(ReportJob { job_id: self.job_id, part: Some(part.clone()), done_count }),
+        )
+        .await;
     }
 }
 
 /// Fails unless the leader of the metadata says that a step may begin.
 pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
-    propose(node, ReportJob { job_id, ..ReportJob::default() }).await
+    propose(node, Command::ReportJob(ReportJob { job_id, ..ReportJob::default() })).await
+}
+
+/// Ends a job whose groups of duplicates are stored.
+pub(super) async fn complete_duplicates(node: &Node, job_id: u64) -> Result<(), ApiError> {
+    propose(node, Command::CompleteDuplicates(CompleteDuplicates { job_id, time: Some(SystemTime::now().into()) }))
+        .await
 }
 
 /// Sends a report to the leader of the metadata, again if its outcome is unknown.
-async fn propose(node: &Node, report: ReportJob) -> Result<(), ApiError> {
-    let command = MetadataCommand { command: Some(Command::ReportJob(report)), request: None };
+async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
+    let command = MetadataCommand { command: Some(report), request: None };
     let (deadline, mut backoff) = (Deadline::after(PROPOSAL_TIMEOUT), Backoff::in_cluster());
     let outcome = loop {
         let leader = node.metadata_replica.status().leader.filter(|leader| *leader != node.node_id);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use omma_common::duplicates::marks::{self, Marks};
 use omma_common::ids::VectorId;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredRecord, VectorSet};
@@ -51,6 +52,7 @@ impl PendingChanges<'_> {
             let now = if put.put_micros == 0 { 0 } else { put.put_micros.saturating_add(position as i64) };
             let effect = match &record.expected_etag {
                 Some(expected) if self.etag(uid, &record.id, Some(&expiry))? != *expected => PutEffect::Unspecified,
+                _ if record.mark.is_some() => self.mark(uid, key, record)?,
                 _ if record.amends => self.amend(uid, key, record, &expiry)?,
                 _ => self.put_record(uid, key, record, now)?,
             };
@@ -60,7 +62,7 @@ impl PendingChanges<'_> {
     }
 
     /// Stores a record under `key`. A record without a create time gets that of the image that it replaces, or `now`. If
-    /// `now` is 0, it gets none.
+    /// `now` is 0, it gets none, and does not inherit that image's marks either.
     pub(in crate::images) fn put_record(
         &mut self,
         uid: u64,
@@ -85,6 +87,10 @@ impl PendingChanges<'_> {
         };
         for (id, kept) in old.embeddings.iter().filter(|(id, _)| is_kept(id)) {
             record.embeddings.entry(*id).or_insert_with(|| kept.values.clone());
+        }
+        let has_same_embeddings = || record.embeddings.values().eq(old.embeddings.values().map(|old| &old.values));
+        if now != 0 && is_same_picture && (has_picture || has_same_embeddings()) {
+            inherit_marks(&old.stored, &mut record);
         }
         if self.changes_nothing_stored(&old, &record, is_sent)? {
             record.embeddings.retain(|id, _| !old.embeddings.contains_key(id));
@@ -139,6 +145,22 @@ impl PendingChanges<'_> {
         Ok(effect)
     }
 
+    /// Changes the marks of a stored image, which gets the new `key`.
+    fn mark(&mut self, uid: u64, key: RecordKey, record: PutRecord) -> Result<PutEffect, StateError> {
+        let Some(old) = self.current(uid, &record.id)? else { return Ok(PutEffect::Unspecified) };
+        let mut attributes = old.stored.attributes.clone();
+        let mut marks = Marks::take(&mut attributes);
+        marks.change(&record.id, record.mark.unwrap_or_default());
+        marks.add_to(&mut attributes);
+        if attributes == old.stored.attributes {
+            return Ok(PutEffect::Unchanged);
+        }
+        let thumbnail = self.thumbnail(&old)?;
+        self.remove_record(&old);
+        self.write(uid, key, PutRecord { attributes, ..as_put(old.stored, old.embeddings, thumbnail) });
+        Ok(PutEffect::Replaced)
+    }
+
     /// Adds embeddings to a record under the late `key`. The whole record is written again under that key if one of its
     /// embeddings is replaced, and if its slot is moving away: a move only looks for new records.
     fn add_embeddings(
@@ -177,6 +199,14 @@ impl PendingChanges<'_> {
         for (vector, values) in embeddings {
             self.write_embedding(EmbeddingPlace { uid, vector, record: key }, key, values);
         }
+    }
+}
+
+/// Marks stay with a picture, unless a backup brings its own.
+fn inherit_marks(old: &StoredRecord, new: &mut PutRecord) {
+    if !new.attributes.keys().any(|name| name.starts_with(marks::RESERVED)) {
+        let kept = old.attributes.iter().filter(|(name, _)| name.starts_with(marks::RESERVED));
+        new.attributes.extend(kept.map(|(name, value)| (name.clone(), value.clone())));
     }
 }
 

@@ -1,0 +1,126 @@
+//! `omma duplicates`: finds and lists `groups`, stores `decisions`, and finds `copies` in another collection.
+
+mod copies;
+mod decisions;
+mod groups;
+mod words;
+
+use clap::{Args, Subcommand, ValueEnum};
+use omma_client::proto::CopyKind;
+
+pub(super) use self::copies::search_copies;
+pub(crate) use self::groups::{groups_of, table_of};
+use super::Context;
+use crate::args::InCollection;
+use crate::exit::CliError;
+use crate::job_progress::{follow, outcome};
+use crate::output::note;
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct DuplicatesArgs {
+    #[command(subcommand)]
+    command: Option<DuplicatesCommand>,
+    #[command(flatten)]
+    list: ListArgs,
+    /// Instead, list the images that have copies in this other collection, such as test pictures in a training set.
+    /// Nothing is stored.
+    #[arg(long = "in", value_name = "COLLECTION")]
+    reference: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum DuplicatesCommand {
+    /// List the groups of the latest run, without looking again
+    List(ListArgs),
+    /// Keep these images rather than those that Omma proposes
+    Keep(decisions::Ids),
+    /// Leave duplicates out of searches; `unhide` undoes it
+    Hide(decisions::Chosen),
+    /// Let searches find hidden duplicates again
+    Unhide(decisions::Chosen),
+    /// Say that these images are no duplicates of each other; later runs remember it
+    Separate(decisions::Ids),
+    /// Forget all decisions about these images
+    Reset(decisions::Ids),
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    #[command(flatten)]
+    within: InCollection,
+    /// Only groups with an image of this kind. If left out: all that have a copy, and not just other shots.
+    #[arg(long)]
+    kind: Option<Kind>,
+    /// Print a row of CSV for each image.
+    #[arg(long, conflicts_with = "json")]
+    csv: bool,
+    /// Most groups to list; 0 for all. If left out: 20, and all as CSV or JSON.
+    #[arg(short = 'n', long, value_name = "GROUPS")]
+    limit: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Kind {
+    /// The same bytes
+    Identical,
+    /// Recompressed, resized, turned, mirrored, grey, or with a caption
+    #[value(alias = "same_picture")]
+    SamePicture,
+    /// A crop, or pasted into another picture
+    #[value(alias = "part_of")]
+    PartOf,
+    /// No copy: the same scene, a moment later or a step aside
+    #[value(alias = "another_shot")]
+    AnotherShot,
+}
+
+/// `Unspecified` stands for all copies.
+fn copy_kind(kind: Option<Kind>) -> CopyKind {
+    match kind {
+        None => CopyKind::Unspecified,
+        Some(Kind::Identical) => CopyKind::Identical,
+        Some(Kind::SamePicture) => CopyKind::SamePicture,
+        Some(Kind::PartOf) => CopyKind::PartOf,
+        Some(Kind::AnotherShot) => CopyKind::AnotherShot,
+    }
+}
+
+impl ListArgs {
+    fn limit(&self, context: &Context) -> usize {
+        match self.limit {
+            None if !self.csv && !context.output.json => 20,
+            None | Some(0) => usize::MAX,
+            Some(limit) => limit,
+        }
+    }
+}
+
+pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), CliError> {
+    let omma = &context.connect().await?;
+    match (args.command, args.reference) {
+        (None, Some(reference)) => copies::list(context, omma, &args.list, &reference).await,
+        (None, None) => {
+            let job = follow(omma, omma.find_duplicates(&args.list.within.collection).await?.job_id).await?;
+            note(outcome(omma, &job).await?);
+            groups::list(context, omma, &args.list).await
+        }
+        (Some(DuplicatesCommand::List(list)), _) => groups::list(context, omma, &list).await,
+        (Some(DuplicatesCommand::Keep(ids)), _) => decisions::keep(context, omma, ids).await,
+        (Some(DuplicatesCommand::Hide(chosen)), _) => decisions::set_hidden(context, omma, chosen, true).await,
+        (Some(DuplicatesCommand::Unhide(chosen)), _) => decisions::set_hidden(context, omma, chosen, false).await,
+        (Some(DuplicatesCommand::Separate(ids)), _) => decisions::separate(context, omma, ids).await,
+        (Some(DuplicatesCommand::Reset(ids)), _) => decisions::reset(context, omma, ids).await,
+    }
+}
+
+/// Prints rows as CSV.
+fn print_csv<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Result<(), CliError> {
+    let mut out = csv::Writer::from_writer(std::io::stdout().lock());
+    let mut rows = [columns.map(str::to_owned)].into_iter().chain(rows);
+    let written = rows.try_for_each(|row| out.write_record(row)).map_err(|error| match error.into_kind() {
+        csv::ErrorKind::Io(error) => error,
+        other => std::io::Error::other(format!("{other:?}")),
+    });
+    written.and_then(|()| out.flush()).map_err(CliError::output)
+}

@@ -1,0 +1,181 @@
+"""Stores and deletes the images of a collection."""
+
+from __future__ import annotations
+
+from asyncio import to_thread
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Literal, overload
+
+from omma import _ingest
+from omma._filters import Where
+from omma._pictures import Picture, new_image
+from omma._proto import api_pb2 as pb
+from omma._settings import new_request_id
+from omma._sources import Source
+from omma._values import flatten_ids
+from omma.aio._calls import CollectionCalls
+from omma.errors import invalid_argument
+from omma.results import Effect, Image, PutResult, Report
+
+_MAX_DELETED_IDS = 1000
+
+
+class CollectionWrites(CollectionCalls):
+    """The methods of a `Collection` that store and delete images."""
+
+    @overload
+    async def put(
+        self,
+        id: str,
+        picture: Picture | None,
+        attributes: Mapping[str, Any] | None = None,
+        /,
+        *,
+        find_copies: Literal[True],
+        **more: Any,
+    ) -> PutResult: ...
+    @overload
+    async def put(
+        self,
+        id: str,
+        picture: Picture | None,
+        attributes: Mapping[str, Any] | None = None,
+        /,
+        *,
+        find_copies: bool,
+        **more: Any,
+    ) -> Effect | PutResult: ...
+    @overload
+    async def put(
+        self, id: str, picture: Picture | None, attributes: Mapping[str, Any] | None = None, /, **more: Any
+    ) -> Effect: ...
+    async def put(
+        self,
+        id: str,
+        picture: Picture | None,
+        attributes: Mapping[str, Any] | None = None,
+        /,
+        *,
+        find_copies: bool = False,
+        **more: Any,
+    ) -> Effect | PutResult:
+        """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
+        searches find it.
+
+        - `id`: 1 to 256 bytes of UTF-8 without control characters.
+        - `attributes`: up to 64 texts, numbers, booleans, times, or lists of texts, as a dict or as keyword arguments. Times
+          without a time zone are in UTC. None is skipped.
+        - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
+        - `find_copies`: also ask whether the picture is here already. It is stored either way.
+
+        Returns `created`, `replaced` or `unchanged`; with `find_copies`, a `PutResult` with that and the copies. Raises
+        InvalidArgumentError if the picture cannot be decoded.
+        """
+        # Reading and encoding a picture would hold up other tasks.
+        image = await to_thread(new_image, id, picture, attributes, more)
+        image.find_copies = find_copies
+        result = await self._put(image)
+        return result if find_copies else result.effect
+
+    async def put_if(
+        self,
+        stored: Image | None,
+        id: str,
+        picture: Picture | None,
+        attributes: Mapping[str, Any] | None = None,
+        /,
+        **more: Any,
+    ) -> Effect:
+        """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
+        none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
+        """
+        if "find_copies" in more:
+            raise invalid_argument("put_if has no find_copies=; call duplicates.copies_of(id=…) after it")
+        image = await to_thread(new_image, id, picture, attributes, more)
+        image.if_match, image.if_absent = stored.etag if stored else "", not stored
+        return (await self._put(image)).effect
+
+    async def ingest(
+        self,
+        source: Source,
+        *,
+        prefix: str = "",
+        attributes: Callable[[str], Mapping[str, Any]] | None = None,
+        replace: bool = False,
+        replace_attributes: bool = False,
+        reencode: bool = False,
+        find_copies: bool = False,
+        progress: bool | None = None,
+    ) -> Report:
+        """Stores many images.
+
+        - `source`: a folder, a DataFrame, a Hugging Face dataset, or an iterable of `(id, picture)` or `(id, picture,
+          attributes)`. See `Source`.
+        - `prefix`: prepended to each id, such as `camera-b/`.
+        - `attributes`: a function that returns more attributes for an id.
+        - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
+          folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
+        - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
+        - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
+          writes go on. Pictures whose embedding changes count as replaced.
+        - `find_copies`: ask of each image that is sent whether its picture is here already: see `Report.copies`. It is
+          stored either way. Images of one ingest may miss each other: `duplicates.find` finds those, too.
+        - `progress`: whether to show progress. Default: at a terminal and in notebooks.
+
+        Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
+        continues after the server restarts. Run it again at any time: images that are already stored are skipped, unless a
+        new model needs their pictures.
+
+        Raises errors that concern all images, such as a full disk.
+        """
+        ingest = _ingest.Ingest(
+            self._connection.settings,
+            self._connection.session,
+            self.name,
+            source,
+            prefix=prefix,
+            attributes=attributes,
+            replace=replace,
+            replace_attributes=replace_attributes,
+            reencode=reencode,
+            find_copies=find_copies,
+            progress=progress,
+        )
+        try:
+            return await to_thread(ingest.run)
+        finally:
+            ingest.stop()
+
+    async def delete(self, *ids: str | Iterable[str], where: Where | None = None) -> int:
+        """Deletes images by id, or all that satisfy a filter. Returns the number of deleted images.
+
+        - `ids`: ids, or lists of them.
+
+        Raises InvalidArgumentError if the filter matches all images, because a misspelled attribute may be the reason. To
+        delete all images, delete the collection.
+        """
+        if (where is None) == (not ids):
+            raise invalid_argument("pass either ids or where=")
+        if where is not None:
+            return await self._delete_matching(where)
+        all_ids = flatten_ids(ids)
+        # All calls are about the collection of the first one, even if its alias is switched.
+        deleted = uid = 0
+        for begin in range(0, len(all_ids), _MAX_DELETED_IDS):
+            batch = all_ids[begin : begin + _MAX_DELETED_IDS]
+            request = pb.DeleteImagesRequest(
+                collection=self.name, collection_uid=uid, ids=batch, request_id=new_request_id()
+            )
+            response = await self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
+            self._connection.session.record(response.session_token)
+            deleted, uid = deleted + response.deleted_count, response.collection_uid
+        return deleted
+
+    async def delete_if(self, stored: Image) -> bool:
+        """Deletes an image, unless another client has changed or deleted it since it was read. Returns whether it did."""
+        request = pb.DeleteImagesRequest(
+            collection=self.name, ids=[stored.id], if_match={stored.id: stored.etag}, request_id=new_request_id()
+        )
+        response = await self._connection.call("ImageService/DeleteImages", request, pb.DeleteImagesResponse)
+        self._connection.session.record(response.session_token)
+        return response.deleted_count > 0

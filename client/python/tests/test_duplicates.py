@@ -1,0 +1,189 @@
+"""Tests duplicates and copies with a real server."""
+
+import asyncio
+import io
+
+import numpy as np
+import pytest
+from numpy.typing import NDArray
+from PIL import Image
+
+import omma
+from omma import errors
+from omma._proto import api_pb2 as pb
+from omma._sync import _duplicates
+from omma.results import DuplicateCount, Relation
+from tests.drawing import draw, jpeg
+
+
+def scene(seed: int) -> NDArray[np.uint8]:
+    """A picture of 512 x 384 pixels with enough corners for a second look. Each seed has its own colours, so that a
+    crop is more similar to its whole than to other scenes.
+    """
+    rng, picture = np.random.default_rng(seed), draw(seed, 384, 512)
+    for _ in range(150):
+        y, x, (height, width) = rng.integers(0, 380), rng.integers(0, 508), rng.integers(6, 40, 2)
+        picture[y : y + height, x : x + width] = rng.integers(0, 256)
+    tint = [(1, 0.2, 0.2), (0.2, 1, 0.2), (0.2, 0.3, 1), (1, 1, 0.2), (1, 1, 1)][seed % 5]
+    tinted: NDArray[np.uint8] = (picture * np.array(tint)).astype(np.uint8)
+    return tinted
+
+
+def smaller(seed: int) -> bytes:
+    file = io.BytesIO()
+    Image.fromarray(scene(seed)).resize((384, 288)).save(file, "JPEG")
+    return file.getvalue()
+
+
+def crop(seed: int) -> bytes:
+    return jpeg(scene(seed)[48:336, 128:448])
+
+
+@pytest.fixture
+def album(photos: omma.Collection) -> omma.Collection:
+    """Three groups, one of each kind, and a picture without copies."""
+    originals = [(name, jpeg(scene(seed))) for seed, name in enumerate("abcd")]
+    photos.ingest([*originals, ("a-again", jpeg(scene(0))), ("b-small", smaller(1)), ("c-crop", crop(2))])
+    photos.duplicates.find()
+    return photos
+
+
+def groups(photos: omma.Collection) -> dict[str, tuple[list[str], list[str]]]:
+    return {group.id: (group.kept, group.spare) for group in photos.duplicates.groups()}
+
+
+def found(photos: omma.Collection, *, distinct: bool = False, hidden: bool = False) -> set[str]:
+    return {hit.id for hit in photos.search(scene(0), distinct=distinct, hidden=hidden)}
+
+
+def test_groups_are_found_and_listed(db: omma.Client, album: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_duplicates, "_PAGE_SIZE", 1)
+    assert groups(album) == {name[0]: ([name[0]], [name]) for name in ("a-again", "b-small", "c-crop")}
+    images = [image for group in album.duplicates.groups() for image in group.images]
+    assert [(image.kind, image.reason, image.decision) for image in images[::2]] == [(None, None, None)] * 3
+    expected = [("identical", "first_id"), ("same_picture", "more_pixels"), ("part_of", "not_cropped")]
+    assert [(image.kind, image.reason) for image in images[1::2]] == expected
+    assert images[3].file_attributes["width"] == 384
+    assert [group.id for group in album.duplicates.groups("part_of")] == ["c"]
+    one, none = DuplicateCount(1, 0), DuplicateCount(0, 0)
+    assert album.duplicates.counts() == {"identical": one, "same_picture": one, "part_of": one, "another_shot": none}
+
+    album.put("d-again", jpeg(scene(3)))
+    started = album.duplicates.find(wait=False)
+    assert (started.kind, started.ended) == ("find_duplicates", None)
+    job = db.jobs.wait(started)
+    assert (job.state, job.done) == ("done", 1) and f"duplicates in {album.name}: done" in repr(job)
+    assert groups(album)["d"] == (["d"], ["d-again"])
+
+
+def test_decisions_stay_until_they_are_reset(album: omma.Collection) -> None:
+    proposed, duplicates = groups(album), album.duplicates
+    duplicates.keep("b-small")
+    duplicates.not_duplicates(["c", "c-crop"])
+    decided = {"a": proposed["a"], "b": (["b-small"], ["b"])}
+    assert groups(album) == decided
+    duplicates.find()
+    assert groups(album) == decided
+    [group] = duplicates.groups("same_picture")
+    assert {image.id: (image.reason, image.decision) for image in group.images} == {
+        "b": ("decided", None),
+        "b-small": (None, "kept"),
+    }
+    duplicates.reset("b-small", ["c", "c-crop"])
+    duplicates.find()
+    assert groups(album) == proposed
+
+
+def test_searches_leave_out_duplicates(album: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
+    everything, spare = found(album), ["a-again", "b-small", "c-crop"]
+    assert len(everything) == 7 and sorted(id[0] for id in found(album, distinct=True)) == [*"abcd"]
+    monkeypatch.setattr(_duplicates, "_MAX_DECIDED_IDS", 2)
+    album.duplicates.hide("a-again", spare)
+    assert (found(album), found(album, hidden=True), album.count()) == ({*"abcd"}, everything, 7)
+    assert [len(hits) for hits in album.search_many([{"like": "d"}, {"like": "d", "hidden": True}])] == [3, 6]
+    assert album.duplicates.counts()["identical"] == DuplicateCount(1, 1)
+    assert next(album.duplicates.groups()).images[1].decision == "hidden"
+    album.duplicates.reset(spare)
+    assert found(album) == everything
+
+
+def test_the_copies_of_one_picture(photos: omma.Collection) -> None:
+    photos.ingest([("a", jpeg(scene(0))), ("b", jpeg(scene(1))), ("b-crop", crop(1))])
+    [whole] = photos.duplicates.copies_of(crop(0))
+    assert (whole.id, whole.kind, whole.relation.is_whole, whole.relation.is_copy) == ("a", "part_of", True, True)
+    assert whole.relation.box == pytest.approx((0.25, 0.125, 0.625, 0.75), abs=0.02) and 0 < whole.score < 1
+    [mirrored] = photos.duplicates.copies_of(scene(0)[:, ::-1])
+    assert (mirrored.kind, mirrored.relation.box) == ("same_picture", None) and "mirrored" in mirrored.relation.differences
+    assert mirrored.relation.transform == pytest.approx((-1, 0, 0, 1, 1, 0), abs=0.02)
+    assert [(copy.id, copy.relation.is_whole) for copy in photos.duplicates.copies_of(id="b")] == [("b-crop", False)]
+    assert photos.duplicates.copies_of(scene(2)) == [] and photos.count() == 3
+
+
+def test_a_write_asks_whether_its_picture_is_here(photos: omma.Collection) -> None:
+    assert photos.put("a", jpeg(scene(0)), find_copies=True).copies == []
+    result = photos.put("a-again", jpeg(scene(0)), find_copies=True, price=1)
+    assert (result.effect, [(copy.id, copy.kind) for copy in result.copies]) == ("created", [("a", "identical")])
+    assert photos.get("a-again").attributes == {"price": 1}
+    assert photos.put("b", jpeg(scene(1))) == "created"
+    report = photos.ingest([("b-small", smaller(1)), ("c", jpeg(scene(2)))], find_copies=True)
+    assert {id: [(c.id, c.kind) for c in copies] for id, copies in report.copies.items()} == {
+        "b-small": [("b", "same_picture")]
+    }
+    assert report.created == 2 and "1 with copies" in repr(report)
+    assert photos.ingest([("c-small", smaller(2))]).copies == {}
+
+
+def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_duplicates, "_PAGE_SIZE", 1)
+    training = db.collection("training", create=True)
+    training.ingest((seed, jpeg(scene(seed))) for seed in range(3))
+    photos.ingest([("a", smaller(0)), ("b", jpeg(scene(3))), ("c", crop(2))])
+    leaks = photos.duplicates.copies_in(training)
+    expected = [("a", [("0", "same_picture")]), ("c", [("2", "part_of")])]
+    assert [(id, [(copy.id, copy.kind) for copy in copies]) for id, copies in leaks] == expected
+    assert (leaks.checked, leaks.skipped) == (3, 0)
+    photos.put("bare", photos.get("b", embedding=True).embedding)
+    with pytest.warns(UserWarning, match="1 of 4 images have no thumbnail"):
+        assert [id for id, _ in leaks] == ["a", "c"]
+    assert (leaks.checked, leaks.skipped) == (4, 1)
+    with pytest.raises(errors.NotFoundError):
+        list(photos.duplicates.copies_in("misspelled"))
+
+
+def test_mistakes_are_named(photos: omma.Collection) -> None:
+    duplicates = photos.duplicates
+    with pytest.raises(errors.InvalidArgumentError, match="same_picture"):
+        list(duplicates.groups("same"))  # type: ignore[arg-type]
+    with pytest.raises(errors.InvalidArgumentError, match="either"):
+        duplicates.copies_of(draw(1), id="a")
+    with pytest.raises(errors.InvalidArgumentError, match="embedding"):
+        duplicates.copies_of([0.5, 0.5])
+    with pytest.raises(errors.InvalidArgumentError, match="copies_of"):
+        photos.put_if(None, "a", draw(1), find_copies=True)
+    with pytest.raises(errors.InvalidArgumentError, match="distinct"):
+        photos.search(draw(1), distinct=True, group_by="folder")
+    with pytest.raises(errors.NotFoundError):
+        duplicates.copies_of(id="missing")
+    with pytest.raises(errors.NotFoundError):
+        duplicates.hide("missing")
+    duplicates.hide([])
+
+
+def test_a_kind_of_a_newer_server_is_no_copy() -> None:
+    relation = Relation._from_proto(pb.Relation.FromString(b"\x08\x63"))
+    assert (str(relation.kind), relation.is_copy) == ("unspecified", False)
+
+
+def test_the_asynchronous_api(db: omma.Client, photos: omma.Collection) -> None:
+    async def use() -> None:
+        async with omma.aio.connect(db.address) as other:
+            same, known = await other.collection(photos.name), await other.collection("known", create=True)
+            await asyncio.gather(same.put("a", draw(1)), known.put("known", draw(1)))
+            assert (await same.put("b", draw(1), find_copies=True)).copies == await same.duplicates.copies_of(id="b") != []
+            assert (await same.duplicates.find()).state == "done"
+            assert [group.spare async for group in same.duplicates.groups()] == [["b"]]
+            assert [id async for id, _ in same.duplicates.copies_in(known)] == ["a", "b"]
+            await same.duplicates.hide("b")
+            assert [hit.id for hit in await same.search(draw(1))] == ["a"]
+
+    asyncio.run(use())

@@ -1,0 +1,86 @@
+//! Duplicates, and the copies of single pictures.
+
+use bytes::Bytes;
+use omma_proto::v1::{
+    CopyKind, DecideDuplicatesRequest, FindDuplicatesRequest, FoundCopy, Job, ListCopiesRequest, ListCopiesResponse,
+    ListDuplicatesRequest, ListDuplicatesResponse, SearchCopiesRequest,
+};
+
+use crate::call::{Omma, new_request_id};
+use crate::error::ClientError;
+
+impl Omma {
+    /// Starts a job that puts a collection's duplicates into groups, or returns the one that is running. See
+    /// [`Omma::wait_for_job`].
+    pub async fn find_duplicates(&self, collection: &str) -> Result<Job, ClientError> {
+        let request = FindDuplicatesRequest { collection: collection.to_owned(), request_id: new_request_id() };
+        let send = |request| async move { self.duplicates().find_duplicates(request).await };
+        self.take_job(self.call("FindDuplicates", request, send).await?.job)
+    }
+
+    /// A page of the groups with an image of this `kind`; `Unspecified`: with any copy. The first page has an empty token.
+    pub async fn list_duplicates(
+        &self,
+        collection: &str,
+        kind: CopyKind,
+        page_token: String,
+    ) -> Result<ListDuplicatesResponse, ClientError> {
+        let request =
+            ListDuplicatesRequest { collection: collection.to_owned(), kind: kind.into(), page_size: 0, page_token };
+        let send = |request| async move { self.duplicates().list_duplicates(request).await };
+        self.call("ListDuplicates", request, send).await
+    }
+
+    /// Stores decisions about up to 1000 images. The request needs no `request_id`.
+    pub async fn decide_duplicates(&self, decisions: DecideDuplicatesRequest) -> Result<(), ClientError> {
+        let request = DecideDuplicatesRequest { request_id: new_request_id(), ..decisions };
+        let send = |request| async move { self.duplicates().decide_duplicates(request).await };
+        self.remember(self.call("DecideDuplicates", request, send).await?.session_token.as_ref());
+        Ok(())
+    }
+
+    /// The stored copies and other shots of an encoded picture, the closest first.
+    pub async fn copies_of_picture(
+        &self,
+        collection: &str,
+        picture: impl Into<Bytes>,
+    ) -> Result<Vec<FoundCopy>, ClientError> {
+        self.search_copies(SearchCopiesRequest {
+            collection: collection.to_owned(),
+            picture: picture.into(),
+            image_id: String::new(),
+        })
+        .await
+    }
+
+    /// The same for a stored image.
+    pub async fn copies_of_image(
+        &self,
+        collection: &str,
+        id: impl Into<String>,
+    ) -> Result<Vec<FoundCopy>, ClientError> {
+        self.search_copies(SearchCopiesRequest {
+            collection: collection.to_owned(),
+            picture: Bytes::new(),
+            image_id: id.into(),
+        })
+        .await
+    }
+
+    async fn search_copies(&self, request: SearchCopiesRequest) -> Result<Vec<FoundCopy>, ClientError> {
+        let send = |request| async move { self.duplicates().search_copies(request).await };
+        Ok(self.call("SearchCopies", request, send).await?.copies)
+    }
+
+    /// Looks for a page of the images of `collection` in `reference`. The first page has an empty token.
+    pub async fn list_copies(
+        &self,
+        collection: &str,
+        reference: &str,
+        page_token: String,
+    ) -> Result<ListCopiesResponse, ClientError> {
+        let (collection, reference) = (collection.to_owned(), reference.to_owned());
+        let send = |request| async move { self.duplicates().list_copies(request).await };
+        self.call("ListCopies", ListCopiesRequest { collection, reference, page_size: 0, page_token }, send).await
+    }
+}

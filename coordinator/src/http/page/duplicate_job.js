@@ -1,0 +1,68 @@
+// The button that starts the search for duplicates, and the progress of that job.
+import { at, jobs, json, posted } from './api.js';
+import { fill, hasEnded, phrases } from './jobs.js';
+import { el, say, write } from './ui.js';
+import { refusal } from './duplicate_list.js';
+
+const EVERY = 700;
+
+export class Finder {
+  /** `ended()` is called when a job has ended, `tell(message)` when it cannot be started. */
+  constructor({ ended, tell }) {
+    Object.assign(this, { ended, tell, collection: null, job: null, words: el('span'), bar: el('progress', { hidden: true }) });
+    this.button = el('button', { id: 'find', onclick: () => this.start() });
+    this.root = el('div', { className: 'finder' }, this.button, this.words, this.bar);
+  }
+
+  get isRunning() {
+    return Boolean(this.job) && !hasEnded(this.job);
+  }
+
+  /** Follows the newest job of a collection; null for none. */
+  async follow(collection) {
+    clearTimeout(this.timer);
+    Object.assign(this, { collection, job: null });
+    const all = collection ? await jobs(collection, { quiet: true }).catch(() => []) : [];
+    if (collection === this.collection) this.#show(all.find(({ kind }) => kind === 'find_duplicates'));
+  }
+
+  async start() {
+    const { collection } = this;
+    if (this.isRunning) return;
+    this.tell('');
+    try {
+      const job = await json(at(collection, '/duplicates'), posted({}));
+      if (collection !== this.collection) return;
+      say('Looking for duplicates.');
+      this.#show(job);
+      if (hasEnded(job)) this.ended();
+    } catch (error) {
+      this.tell(refusal(error, 'look for duplicates'));
+    }
+  }
+
+  /** `isFirst`: whether the button is all that the user can do. */
+  invite(isFirst) {
+    this.button.className = isFirst ? 'main' : 'plain';
+    write(this.button, this.isRunning ? 'Looking' : isFirst && this.job?.state !== 'done' ? 'Find duplicates' : 'Look again');
+    // A disabled button would lose the focus.
+    this.button.ariaDisabled = this.isRunning;
+  }
+
+  #show(job) {
+    clearTimeout(this.timer);
+    this.job = job;
+    this.invite(this.button.className === 'main');
+    write(this.words, this.isRunning ? [...phrases(job), job.problem].filter(Boolean).join(', ') : '');
+    if (job) fill(this.bar, job);
+    this.bar.hidden = !this.isRunning;
+    if (this.isRunning) this.timer = setTimeout(() => this.#ask(job), EVERY);
+  }
+
+  async #ask(before) {
+    const job = await json(`v1/jobs/${before.job_id}`, { quiet: true }).catch(({ passing }) => (passing ? before : null));
+    if (before !== this.job) return;
+    this.#show(job);
+    if (!this.isRunning) this.ended();
+  }
+}

@@ -1,0 +1,96 @@
+//! The groups depend neither on the order of insertion, nor on the shard groups, nor on kills and moves.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use omma_client::proto::duplicate_service_client::DuplicateServiceClient;
+use omma_client::proto::*;
+use omma_client::{Omma, image_from_picture};
+use omma_integration_tests::client::request_id;
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::vectors::{generator, seed};
+use rand::seq::SliceRandom;
+
+use super::family;
+
+const PATIENCE: Duration = Duration::from_secs(180);
+const SCENES: u64 = 16;
+
+async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
+    for some in images.chunks(16) {
+        omma.put_images("photos", some.to_vec()).await?.into_iter().try_for_each(|put| put.result.map(drop))?;
+    }
+    Ok(())
+}
+
+/// Runs a job, or waits for the one that runs.
+async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
+    let job_id = omma.find_duplicates("photos").await?.job_id;
+    let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;
+    ensure!(job.state() == JobState::Done, "{job:?}");
+    Ok(omma.list_duplicates("photos", CopyKind::Unspecified, String::new()).await?.groups)
+}
+
+async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
+    let cluster = Cluster::start(options).await?;
+    let omma = Omma::connect(cluster.address()?).await?.with_unlimited_retries(PATIENCE);
+    omma.create_collection("photos", None).await?;
+    Ok((cluster, omma))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_cluster_finds_the_same_groups() -> Result<()> {
+    let files = (0..SCENES).map(family).collect::<Result<Vec<_>>>()?.into_iter().flatten();
+    let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();
+    let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
+    store(&omma, &images).await?;
+    let expected = groups(&omma).await?;
+    let sizes: Vec<_> = expected.iter().map(|group| group.images.len()).collect();
+    ensure!(sizes == [5; SCENES as usize], "{sizes:?}");
+    retries_have_no_second_effect(&single, &omma).await?;
+    drop(single);
+
+    images.shuffle(&mut generator(seed("duplicates"), 0));
+    let (cluster, omma) = start(ClusterOptions::named("duplicates_faults")).await?;
+    let (earlier, later) = images.split_at(images.len() / 4);
+    store(&omma, earlier).await?;
+    groups(&omma).await?;
+    store(&omma, later).await?;
+    let job_id = omma.find_duplicates("photos").await?.job_id;
+    while omma.get_job(job_id).await?.done_count == 0 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    cluster.kill_all()?;
+    (0..cluster.nodes()).try_for_each(|node| cluster.restart(node))?;
+    omma.set_group_count(4).await?;
+    ensure!(groups(&omma).await? == expected, "after a kill");
+    let has_moved = async |_: &Cluster, status: GetClusterStatusResponse| {
+        ensure!(status.groups.len() == 4 && omma.slot_moves().await?.is_empty(), "slots still move");
+        Ok(())
+    };
+    cluster.wait_until("a fourth group", PATIENCE, has_moved).await?;
+    ensure!(
+        omma.list_duplicates("photos", CopyKind::Unspecified, String::new()).await?.groups == expected,
+        "after a move"
+    );
+    ensure!(groups(&omma).await? == expected, "once more");
+    cluster.wait_converged(PATIENCE).await.map(drop)
+}
+
+async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result<()> {
+    let mut raw = DuplicateServiceClient::new(cluster.client()?.link());
+    let find = FindDuplicatesRequest { collection: "photos".into(), request_id: request_id() };
+    let first = raw.find_duplicates(find.clone()).await?.into_inner().job.unwrap_or_default();
+    omma.wait_for_job(first.job_id, |_| {}).await?;
+    ensure!(raw.find_duplicates(find).await?.into_inner().job.is_some_and(|job| job.job_id == first.job_id));
+
+    let (ids, about) =
+        (vec!["0-small.jpg".to_owned()], DecideDuplicatesRequest { collection: "photos".into(), ..Default::default() });
+    let hide = DecideDuplicatesRequest { hide: ids.clone(), request_id: request_id(), ..about.clone() };
+    raw.decide_duplicates(hide.clone()).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { show: ids, ..about }).await?;
+    raw.decide_duplicates(hide).await?;
+    let counts = omma.list_duplicates("photos", CopyKind::Unspecified, String::new()).await?.counts;
+    ensure!(counts.iter().all(|count| count.hidden_count == 0), "{counts:?}");
+    Ok(())
+}

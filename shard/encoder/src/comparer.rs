@@ -1,0 +1,139 @@
+//! Takes a second look at thumbnails. They may be a client's bytes, so each thread has a child process for that.
+
+mod child;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::log_limit::{LogLimit, LogPermit};
+use omma_proto::v1::Relation;
+use omma_sandbox::{Clock, Failure, Sandbox, Task};
+use tokio::sync::oneshot;
+
+use crate::error::{late, no_thread, overloaded};
+use crate::os;
+use crate::pipeline::fair_queue::{FairQueue, Flow};
+use child::{Compare, Request};
+
+/// Most calls that wait. A client that has none among them is still admitted.
+const MAX_WAITING: usize = 256;
+/// Most processor time of one call, which usually takes milliseconds.
+const TIME_LIMIT: Duration = Duration::from_secs(20);
+
+/// A thumbnail to compare with another one.
+#[derive(Debug, Clone)]
+pub struct Candidate {
+    /// Its file.
+    pub thumbnail: Bytes,
+    /// Whether it is the first picture of the pair. The result may differ a little with their order.
+    pub is_first: bool,
+}
+
+/// What two thumbnails have in common.
+#[derive(Debug, Clone)]
+pub struct Comparison {
+    /// How the first one relates to the second one: the same picture, part of, or another shot.
+    pub relation: Relation,
+    /// 0 to 1: how close they are once they are aligned.
+    pub agreement: f32,
+}
+
+type Answer = Result<Vec<Option<Comparison>>, ApiError>;
+
+struct Call {
+    thumbnail: Bytes,
+    candidates: Vec<Candidate>,
+    deadline: Deadline,
+    answer: oneshot::Sender<Answer>,
+}
+
+/// A thread for each core, which clients share fairly. Dropping it ends them.
+pub struct Comparer(Arc<FairQueue<Call>>);
+
+impl Comparer {
+    /// Starts the threads; `in_background`: with the lowest priority. Their children start when they are needed.
+    ///
+    /// # Errors
+    /// If a thread cannot be started.
+    pub fn start(in_background: bool) -> Result<Self, ApiError> {
+        let comparer = Self(Arc::new(FairQueue::new(usize::MAX)));
+        for number in 0..crate::cores() {
+            let queue = Arc::clone(&comparer.0);
+            let thread = std::thread::Builder::new().name(format!("omma-compare-{number}"));
+            thread.spawn(move || serve(&queue, in_background)).map_err(no_thread)?;
+        }
+        Ok(comparer)
+    }
+
+    /// Compares `thumbnail` with each candidate. `None`: they are unrelated, or one cannot be read.
+    ///
+    /// # Errors
+    /// If too many calls wait, or `deadline` passes.
+    pub async fn compare(
+        &self,
+        thumbnail: Bytes,
+        candidates: Vec<Candidate>,
+        client: u64,
+        deadline: Deadline,
+    ) -> Answer {
+        let (flow, (answer, answered)) = (Flow { client, urgent: false }, oneshot::channel());
+        if !self.0.has_room(flow, MAX_WAITING) {
+            return Err(overloaded());
+        }
+        self.0.push(flow, Call { thumbnail, candidates, deadline, answer });
+        let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
+        answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the node is stopping")))
+    }
+}
+
+impl Drop for Comparer {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+fn serve(queue: &FairQueue<Call>, in_background: bool) {
+    if in_background {
+        os::take_lowest_priority();
+    }
+    let mut sandbox = Sandbox::new(Clock::Processor);
+    while let Some((flow, call)) = queue.pop(1, Duration::ZERO).and_then(|mut one| one.pop()) {
+        if !call.answer.is_closed() {
+            let answer = run(&mut sandbox, &call);
+            let _ = call.answer.send(answer);
+        }
+        queue.done(flow);
+    }
+}
+
+fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
+    static FAILURES: LogLimit = LogLimit::new();
+    let (request, file) = Request::new(&call.thumbnail, &call.candidates);
+    let task = Task {
+        request: &request,
+        file: &file,
+        is_same_file: false,
+        time_limit: TIME_LIMIT,
+        deadline: call.deadline.instant().into_std(),
+        max_reply_bytes: 0,
+        reserve: &mut |_| None,
+    };
+    let mut replies = match sandbox.run(task) {
+        Ok((replies, _)) => replies.into_iter(),
+        Err(Failure::Cancelled) => return Err(late()),
+        Err(failure @ Failure::NotStarted(_)) => {
+            return Err(ApiError::new(Reason::Internal, format!("a process for comparing pictures {failure}")));
+        }
+        // A hostile thumbnail must not stop a job for good.
+        Err(failure) => {
+            if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
+                tracing::warn!(skipped, "a process that compares pictures {failure}; they count as unrelated");
+            }
+            Vec::new().into_iter()
+        }
+    };
+    Ok(call.candidates.iter().map(|_| replies.next()??.checked()).collect())
+}

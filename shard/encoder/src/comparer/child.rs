@@ -1,0 +1,165 @@
+//! The work of the child process, and the check of what it answers: a thumbnail may have taken it over.
+
+use std::sync::Arc;
+
+use omma_common::duplicates::relation::inverse;
+use omma_decode::{Decode, catch_panic};
+use omma_likeness::{Kind, Likeness, Picture, compare};
+use omma_proto::v1::{BoundingBox, CopyKind, Difference, Relation};
+use omma_sandbox::Work;
+use quick_cache::unsync::Cache;
+use serde::{Deserialize, Serialize};
+
+use super::{Candidate, Comparison};
+
+/// No thumbnail of Omma's has more pixels.
+const MAX_PIXELS: u64 = 512 * 1024;
+
+/// Pictures that a child keeps. One takes 150 KB, and a panorama 400.
+const CACHED: usize = 128;
+
+/// The file beside it has all thumbnails, one after the other.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Request {
+    bytes: usize,
+    /// The bytes of each, and whether it is the first of its pair.
+    candidates: Vec<(usize, bool)>,
+}
+
+impl Request {
+    pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate]) -> (Self, Vec<u8>) {
+        let files: Vec<&[u8]> = [thumbnail].into_iter().chain(candidates.iter().map(|c| &c.thumbnail[..])).collect();
+        let candidates = candidates.iter().map(|candidate| (candidate.thumbnail.len(), candidate.is_first)).collect();
+        (Self { bytes: thumbnail.len(), candidates }, files.concat())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Reply {
+    kind: CopyKind,
+    is_whole: bool,
+    is_edited: [bool; 2],
+    transform: [f32; 6],
+    differences: Vec<Difference>,
+    agreement: f32,
+}
+
+impl From<Likeness> for Reply {
+    fn from(Likeness { kind, transform, differences, is_edited, agreement }: Likeness) -> Self {
+        use omma_likeness::Difference as Found;
+        let differences = differences.into_iter().map(|difference| match difference {
+            Found::Turned => Difference::Turned,
+            Found::Mirrored => Difference::Mirrored,
+            Found::Grey => Difference::Grey,
+            Found::Brightness => Difference::Brightness,
+            Found::Sharpness => Difference::Sharpness,
+            Found::Overlay => Difference::Overlay,
+            Found::Colours => Difference::Colours,
+            Found::Content => Difference::Content,
+        });
+        let is_whole = kind == Kind::SecondIsPart;
+        let kind = match kind {
+            Kind::SamePicture => CopyKind::SamePicture,
+            Kind::FirstIsPart | Kind::SecondIsPart => CopyKind::PartOf,
+            Kind::AnotherShot => CopyKind::AnotherShot,
+        };
+        Self { kind, is_whole, is_edited, transform, differences: differences.collect(), agreement }
+    }
+}
+
+impl Reply {
+    /// `None` if the reply makes no sense.
+    pub(super) fn checked(mut self) -> Option<Comparison> {
+        let (back, is_part) = (inverse(self.transform)?, self.kind == CopyKind::PartOf);
+        self.differences.sort_unstable();
+        self.differences.dedup();
+        let relation = Relation {
+            kind: self.kind.into(),
+            is_whole: is_part && self.is_whole,
+            r#box: is_part.then(|| bounds(if self.is_whole { back } else { self.transform })),
+            transform: self.transform.into(),
+            is_edited: self.is_edited[0],
+            other_is_edited: self.is_edited[1],
+            differences: self.differences.into_iter().map(Into::into).collect(),
+        };
+        let is_possible = matches!(self.kind, CopyKind::SamePicture | CopyKind::PartOf | CopyKind::AnotherShot);
+        is_possible.then_some(Comparison { relation, agreement: self.agreement })
+    }
+}
+
+/// Where a transform puts a whole picture.
+fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
+    let span = |x: f32, y: f32, shift: f32| {
+        [x.min(0.0) + y.min(0.0), x.max(0.0) + y.max(0.0)].map(|end| (end + shift).clamp(0.0, 1.0))
+    };
+    let ([left, right], [top, bottom]) = (span(a, c, e), span(b, d, f));
+    BoundingBox { left, top, width: right - left, height: bottom - top }
+}
+
+/// Has the latest pictures by the hashes of their thumbnails: the copies of a picture all name each other.
+pub(super) struct Compare(Cache<blake3::Hash, Option<Arc<Picture>>>);
+
+omma_sandbox::register!(Compare);
+
+impl Work for Compare {
+    const NAME: &'static str = "omma-comparer";
+    type Request = Request;
+    type Reply = Vec<Option<Reply>>;
+
+    fn start() -> Self {
+        crate::os::keep_free_memory();
+        Self(Cache::new(CACHED))
+    }
+
+    fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Reply, Vec<u8>) {
+        let own = file.split_off(..request.bytes).and_then(|thumbnail| self.picture(thumbnail));
+        let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
+            let (thumbnail, own) = (file.split_off(..bytes)?, own.as_ref()?);
+            let other = self.picture(thumbnail)?;
+            catch_panic(|| if is_first { compare(&other, own) } else { compare(own, &other) })?.map(Reply::from)
+        });
+        (replies.collect(), Vec::new())
+    }
+}
+
+impl Compare {
+    fn picture(&mut self, thumbnail: &[u8]) -> Option<Arc<Picture>> {
+        let hash = blake3::hash(thumbnail);
+        self.0.get(&hash).cloned().unwrap_or_else(|| {
+            let decoded = picture(thumbnail).map(Arc::new);
+            self.0.insert(hash, decoded.clone());
+            decoded
+        })
+    }
+}
+
+/// A thumbnail is small enough for the memory that a child may use without a reservation.
+fn picture(thumbnail: &[u8]) -> Option<Picture> {
+    let decode = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
+    let pixels = decode.run(thumbnail).ok()?.pixels;
+    catch_panic(|| Picture::new(pixels.width(), pixels.height(), pixels.as_raw()))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_box_is_in_the_whole_whichever_picture_that_is() {
+        let reply = |kind, is_whole, transform| Reply {
+            kind,
+            is_whole,
+            transform,
+            is_edited: [false; 2],
+            differences: vec![],
+            agreement: 1.0,
+        };
+        let (turned, expected) = ([0.0, 0.5, -0.25, 0.0, 0.75, 0.125], [0.5, 0.125, 0.25, 0.5]);
+        for (is_whole, transform) in [(false, turned), (true, inverse(turned).unwrap())] {
+            let found = reply(CopyKind::PartOf, is_whole, transform).checked().unwrap().relation.r#box.unwrap();
+            assert_eq!([found.left, found.top, found.width, found.height], expected);
+        }
+        assert!(reply(CopyKind::Identical, false, turned).checked().is_none(), "only digests can tell");
+        assert!(reply(CopyKind::SamePicture, false, [0.0; 6]).checked().is_none());
+    }
+}

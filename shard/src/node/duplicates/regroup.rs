@@ -1,0 +1,180 @@
+//! The last stage of a job: reads all matches of a collection, and stores the groups of those images whose groups have changed.
+//! It begins anew after a failure, and comes to the same result.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use futures::future::try_join_all;
+use omma_common::duplicates::Merits;
+use omma_common::duplicates::marks::{GROUP, HIDDEN, MATCHES, Marks};
+use omma_common::error::{ApiError, Reason};
+use omma_common::filter::{any_of, exists};
+use omma_proto::internal::v1::{GetImagesRequest, ListGroupRequest, MarkChange, Match, Membership, PutRecord};
+use omma_proto::v1::{CopyKind, Decision, Image, Relation};
+
+use super::grouping::{Entry, Graph, Pair, pair};
+use super::{Finder, Subject};
+use crate::runtime::blocking;
+
+/// Most images with matches. Each takes about a kilobyte of this node's memory meanwhile.
+const MAX_IMAGES: usize = 5_000_000;
+/// Most rounds of second looks. Each one follows the matches a step further from the centres.
+const MAX_ROUNDS: usize = 16;
+/// Images that are read or written at once.
+const PAGE: usize = 500;
+/// Images that are compared with a centre at once.
+const COMPARED: usize = 16;
+
+/// Gives each call to other nodes the latest cluster map and its own deadline. Fails once the work should end.
+pub(in crate::node) struct Regrouping<F>(pub(in crate::node) F);
+
+impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
+    pub(in crate::node) async fn run(&self) -> Result<(), ApiError> {
+        let images = self.read().await?;
+        let known = known_relations(&images);
+        let (mut graph, mut round) = (blocking(move || Graph::new(images)).await, 0);
+        let centres = loop {
+            let groups;
+            (groups, graph) = blocking(move || (graph.groups(), graph)).await;
+            if groups.in_doubt.is_empty() || round == MAX_ROUNDS {
+                break groups.centres;
+            }
+            self.settle(&mut graph, groups.in_doubt, &known).await?;
+            round += 1;
+        };
+        for page in blocking(move || changes(&graph, &centres)).await.chunks(PAGE) {
+            self.0()?.collection.mark(page.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    /// The images that have marks, and those that their matches name.
+    async fn read(&self) -> Result<Vec<Entry>, ApiError> {
+        let (first, mut images) = (self.0()?, HashMap::new());
+        let filter = Some(any_of([MATCHES, GROUP, HIDDEN].map(exists)));
+        let all = ListGroupRequest { filter, count: PAGE as u32, include_marks: true, ..Default::default() };
+        for group in first.collection.groups() {
+            let mut after = Some(Default::default());
+            while let Some(from) = after {
+                let page = self.0()?.collection.list(group, ListGroupRequest { after: from, ..all.clone() }).await?;
+                after = page.images.last().filter(|_| page.more).map(|last| last.sort_key.clone());
+                self.add(page.images.into_iter().filter_map(|listed| listed.image).collect(), &mut images).await?;
+            }
+        }
+        let matches = images.values().flat_map(|image| &image.marks.matches).flat_map(|all| &all.matches);
+        let named: HashSet<_> =
+            matches.map(|found| &found.id).filter(|id| !images.contains_key(*id)).cloned().collect();
+        for ids in Vec::from_iter(named).chunks(PAGE) {
+            let wanted = GetImagesRequest { ids: ids.to_vec(), include_marks: true, ..Default::default() };
+            let found = self.0()?.collection.get(wanted).await?;
+            self.add(found, &mut images).await?;
+        }
+        Ok(images.into_values().collect())
+    }
+
+    async fn add(&self, found: Vec<Image>, images: &mut HashMap<String, Entry>) -> Result<(), ApiError> {
+        if images.len() > MAX_IMAGES {
+            let problem = format!("more than {MAX_IMAGES} images have copies: divide the collection");
+            return Err(ApiError::new(Reason::Overloaded, problem));
+        }
+        // Only the identity of an image without a picture needs its embedding.
+        let (mut found, bare): (Vec<_>, Vec<_>) = found.into_iter().partition(|i| !i.content_digest.is_empty());
+        let (finder, ids) = (self.0()?, bare.into_iter().map(|image| image.id).collect());
+        let wanted = GetImagesRequest { ids, include_marks: true, include_embedding: true, ..Default::default() };
+        found.extend(finder.collection.get(wanted).await?);
+        for mut image in found {
+            let (marks, merits) = (Marks::take(&mut image.attributes), Merits::of(&image.file_attributes));
+            let (etag, Subject { id, identity, .. }) = (image.etag.clone(), Subject::of(image, finder.vector()));
+            images.insert(id.clone(), Entry { id, etag, identity, merits, marks });
+        }
+        Ok(())
+    }
+
+    /// Finds the relations of the pairs that are in doubt.
+    async fn settle(
+        &self,
+        graph: &mut Graph,
+        in_doubt: Vec<(usize, usize)>,
+        known: &HashMap<Pair, Relation>,
+    ) -> Result<(), ApiError> {
+        let mut unknown = BTreeMap::<_, Vec<_>>::new();
+        for (centre, other) in in_doubt {
+            let pair = pair(graph.images[centre].identity, graph.images[other].identity);
+            // It stays unrelated if one of the images has changed meanwhile.
+            if graph.relations.insert(pair, known.get(&pair).cloned()).is_none() && !known.contains_key(&pair) {
+                unknown.entry(centre).or_default().push(graph.images[other].id.clone());
+            }
+        }
+        let calls: Vec<_> =
+            unknown.iter().flat_map(|(centre, ids)| ids.chunks(COMPARED).map(|ids| (*centre, ids))).collect();
+        for calls in calls.chunks(Finder::at_once()) {
+            let looks: Vec<_> = calls.iter().map(|(centre, ids)| self.look(&graph.images[*centre].id, ids)).collect();
+            let found = try_join_all(looks).await?;
+            graph.relations.extend(found.into_iter().flatten());
+        }
+        Ok(())
+    }
+
+    async fn look(&self, centre: &str, ids: &[String]) -> Result<Vec<(Pair, Option<Relation>)>, ApiError> {
+        let finder = self.0()?;
+        let mut subjects = finder.subjects([ids, &[centre.to_owned()]].concat(), false).await?;
+        let Some(centre) = subjects.remove(centre) else { return Ok(Vec::new()) };
+        let others: Vec<_> = subjects.values().collect();
+        let found = others.iter().zip(finder.compare(&centre, &others).await?);
+        Ok(found.map(|(other, look)| (pair(centre.identity, other.identity), look.map(|look| look.relation))).collect())
+    }
+}
+
+/// What earlier jobs have found between images and their centres.
+fn known_relations(images: &[Entry]) -> HashMap<Pair, Relation> {
+    let known = images.iter().filter_map(|image| {
+        let centre = image.marks.membership.as_ref()?.centre.as_ref()?;
+        Some((pair(image.identity, centre.identity[..].try_into().ok()?), centre.relation.clone()?))
+    });
+    known.collect()
+}
+
+/// The records that give each image the membership that `centres` say, if it has another one. No picture stays hidden without
+/// a copy that searches find.
+fn changes(graph: &Graph, centres: &[Option<usize>]) -> Vec<PutRecord> {
+    let relation = |at: usize| centres[at].filter(|centre| *centre != at).and_then(|centre| graph.relation(at, centre));
+    let (mut kinds, mut shown) = (HashMap::<_, BTreeSet<_>>::new(), HashSet::new());
+    let mut seen = HashSet::new();
+    let is_twin: Vec<_> =
+        graph.images.iter().zip(centres).map(|(image, centre)| !seen.insert((image.identity, *centre))).collect();
+    for (at, centre) in centres.iter().enumerate().filter_map(|(at, centre)| Some((at, (*centre)?))) {
+        kinds
+            .entry(centre)
+            .or_default()
+            .extend(relation(at).map(|relation| if is_twin[at] { CopyKind::Identical.into() } else { relation.kind }));
+        shown.extend((graph.images[at].marks.decision != Decision::Hidden).then_some(centre));
+    }
+    let change = |(at, image): (usize, &Entry)| {
+        let membership = centres[at].map(|centre| {
+            let (Entry { id, identity, .. }, is_centre) = (&graph.images[centre], centre == at);
+            let stored = graph.relations.get(&pair(image.identity, *identity)).cloned().flatten();
+            Membership {
+                group_id: id.clone(),
+                centre: (!is_centre).then(|| Match {
+                    id: String::new(),
+                    identity: identity.to_vec().into(),
+                    relation: stored.filter(|_| image.identity != *identity),
+                }),
+                relation: relation(at),
+                is_twin: is_twin[at],
+                kinds: kinds[&centre].iter().copied().filter(|_| is_centre).collect(),
+            }
+        });
+        let is_lost = centres[at].is_none_or(|centre| centre == at && !shown.contains(&centre));
+        let decision = (is_lost && image.marks.decision == Decision::Hidden).then_some(Decision::Unspecified.into());
+        (membership != image.marks.membership || decision.is_some()).then(|| {
+            let mark = MarkChange { membership: Some(membership.unwrap_or_default()), decision, ..Default::default() };
+            PutRecord {
+                id: image.id.clone(),
+                expected_etag: Some(image.etag.clone()),
+                mark: Some(mark),
+                ..Default::default()
+            }
+        })
+    };
+    graph.images.iter().enumerate().filter_map(change).collect()
+}

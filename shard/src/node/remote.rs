@@ -1,0 +1,186 @@
+//! Reads and marks the images of a collection in all shard groups, by calls to their leaders. A call that fails is not
+//! repeated here: a job takes its step again, and a coordinator sends its request again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason, reason_of};
+use omma_common::slot::slot_of;
+use omma_common::topk::rank;
+use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto::internal::v1::*;
+use omma_proto::v1::Image;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use super::Node;
+
+/// Most images of one call that returns thumbnails. One from a backup may have a megabyte.
+const THUMBNAILS_PER_CALL: usize = 24;
+/// Most images of another call.
+const IMAGES_PER_CALL: usize = 128;
+/// Most queries of one call, which other reads may have to wait for.
+const QUERIES_PER_CALL: usize = 16;
+/// All jobs share the reads of a node as one client.
+const JOBS: u64 = u64::MAX;
+
+/// For whom a node works.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Request {
+        client: u64,
+    },
+    /// Asks one shard group at a time, which leaves the other cores to requests.
+    Job,
+}
+
+impl Purpose {
+    pub(super) fn client(self) -> u64 {
+        if let Self::Request { client } = self { client } else { JOBS }
+    }
+}
+
+/// A collection, by one cluster map.
+pub(super) struct RemoteCollection<'a> {
+    pub(super) node: &'a Node,
+    pub(super) metadata: Arc<Metadata>,
+    /// Without what depends on the shard group.
+    pub(super) header: GroupRequestHeader,
+    pub(super) purpose: Purpose,
+    pub(super) deadline: Deadline,
+}
+
+impl RemoteCollection<'_> {
+    /// The shard groups that have images.
+    pub(super) fn groups(&self) -> Vec<&Group> {
+        self.metadata.groups.iter().filter(|group| !group.slots.is_empty()).collect()
+    }
+
+    /// The `k` nearest images of each embedding of a vector, the best first. Hidden ones are among them.
+    pub(super) async fn search(
+        &self,
+        vector_id: u32,
+        embeddings: &[Bytes],
+        k: usize,
+    ) -> Result<Vec<Vec<GroupHit>>, ApiError> {
+        let query = |embedding: &Bytes| {
+            let vectors =
+                vec![VectorQuery { vector_id, embedding: embedding.clone(), weight: 1.0, missing_score: 0.0 }];
+            GroupQuery { vectors, k: k as u32, include_hidden: true, ..GroupQuery::default() }
+        };
+        let mut found = Vec::new();
+        for embeddings in embeddings.chunks(QUERIES_PER_CALL) {
+            let calls = self.groups().into_iter().map(|group| {
+                let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
+                let queries = embeddings.iter().map(query).collect();
+                (group, SearchGroupRequest { header, queries, slots, client, ..Default::default() })
+            });
+            let answers =
+                self.call_all(calls.collect(), |mut to, request| async move { to.search_group(request).await });
+            let mut answers: Vec<_> = answers.await?.into_iter().map(|answer| answer.hits.into_iter()).collect();
+            for _ in embeddings {
+                let mut hits: Vec<_> = answers.iter_mut().filter_map(Iterator::next).flat_map(|of| of.hits).collect();
+                hits.sort_by(|a, b| rank(a.score, &a.id, b.score, &b.id));
+                hits.truncate(k);
+                found.push(hits);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Those of the images that exist, in any order.
+    pub(super) async fn get(&self, mut wanted: GetImagesRequest) -> Result<Vec<Image>, ApiError> {
+        let most = if wanted.include_thumbnail { THUMBNAILS_PER_CALL } else { IMAGES_PER_CALL };
+        let calls =
+            self.split(std::mem::take(&mut wanted.ids), String::as_str, most)?.into_iter().map(|(group, ids)| {
+                let (header, client) = (self.header_for(group), self.purpose.client());
+                (group, GetImagesRequest { header, ids, client, ..wanted.clone() })
+            });
+        let answers = self.call_all(calls.collect(), |mut to, request| async move { to.get_images(request).await });
+        Ok(answers.await?.into_iter().flat_map(|answer| answer.images).collect())
+    }
+
+    /// A page of the images of one shard group.
+    pub(super) async fn list(&self, group: &Group, wanted: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
+        let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
+        let request = ListGroupRequest { header, slots, client, ..wanted };
+        self.call(group, request, |mut to, request| async move { to.list_group(request).await }).await
+    }
+
+    /// Stores records that change marks.
+    pub(super) async fn mark(&self, records: Vec<PutRecord>) -> Result<(), ApiError> {
+        let calls = self.split(records, |record| &record.id, IMAGES_PER_CALL)?.into_iter().map(|(group, records)| {
+            (group, ImportRecordsRequest { header: self.header_for(group), records, request_id: String::new() })
+        });
+        self.call_all(calls.collect(), |mut to, request| async move { to.import_records(request).await })
+            .await
+            .map(drop)
+    }
+
+    fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
+        let (group_id, slots_index, now) = (group.group_id, group.slots_index, Some(SystemTime::now().into()));
+        Some(GroupRequestHeader { group_id, slots_index, now, epoch: self.metadata.epoch, ..self.header.clone() })
+    }
+
+    /// Splits `items` by the shard groups of their ids, into parts of at `most` so many.
+    fn split<T>(&self, items: Vec<T>, id: fn(&T) -> &str, most: usize) -> Result<Vec<(&Group, Vec<T>)>, ApiError> {
+        let (mut open, mut parts) = (BTreeMap::new(), Vec::new());
+        for item in items {
+            let slot = u32::from(slot_of(id(&item)));
+            let owns = |group: &&Group| group.slots.iter().any(|range| (range.first..=range.last).contains(&slot));
+            let unknown = || ApiError::new(Reason::ClusterForming, "this node does not know the shard groups yet");
+            let group = self.metadata.groups.iter().find(owns).ok_or_else(unknown)?;
+            let (_, part) = open.entry(group.group_id).or_insert((group, Vec::new()));
+            part.push(item);
+            if part.len() == most {
+                parts.extend(open.remove(&group.group_id));
+            }
+        }
+        parts.extend(open.into_values());
+        Ok(parts)
+    }
+
+    async fn call_all<Req: Clone, Res, F: Future<Output = Result<Response<Res>, Status>>>(
+        &self,
+        calls: Vec<(&Group, Req)>,
+        send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F + Copy,
+    ) -> Result<Vec<Res>, ApiError> {
+        if self.metadata.groups.is_empty() {
+            return Err(ApiError::new(Reason::ClusterForming, "this node does not know the shard groups yet"));
+        }
+        let at_once = if self.purpose == Purpose::Job { 1 } else { self.metadata.groups.len() };
+        let calls: Vec<_> = calls.into_iter().map(|(group, request)| self.call(group, request, send)).collect();
+        futures::stream::iter(calls).buffered(at_once).try_collect().await
+    }
+
+    /// Asks the replicas of a group in turn until one leads.
+    async fn call<Req: Clone, Res, F: Future<Output = Result<Response<Res>, Status>>>(
+        &self,
+        group: &Group,
+        request: Req,
+        send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F,
+    ) -> Result<Res, ApiError> {
+        let leader = self.node.local_replica(group.group_id).and_then(|shard| shard.replica.status().leader);
+        let replicas = leader.into_iter().chain(group.replicas.iter().copied().filter(|id| Some(*id) != leader));
+        let nodes: Vec<_> = replicas.filter_map(|id| self.metadata.nodes.iter().find(|n| n.node_id == id)).collect();
+        let mut why = "no replica is known".to_owned();
+        for node in nodes {
+            let Ok(client) = self.node.client_of(node).map_err(|error| why = error) else { continue };
+            let call = send(client, self.deadline.request(request.clone()));
+            let status = match self.deadline.run("the request to a shard group", call).await? {
+                Ok(answer) => return Ok(answer.into_inner()),
+                Err(status) => status,
+            };
+            match reason_of(&status) {
+                None | Some(Reason::NotLeader | Reason::UnknownGroup | Reason::ShuttingDown) => {}
+                Some(reason) => return Err(ApiError::new(reason, status.message())),
+            }
+            why = status.message().to_owned();
+        }
+        Err(ApiError::new(Reason::GroupUnavailable, format!("shard group {} cannot be asked: {why}", group.group_id)))
+    }
+}
