@@ -45,7 +45,7 @@ pub struct Relation {
     #[prost(enumeration = "Difference", repeated, tag = "5")]
     #[serde(with = "crate::json::AllNamed::<Difference>")]
     pub differences: ::prost::alloc::vec::Vec<i32>,
-    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost its colours.
+    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours or highlights.
     #[prost(bool, tag = "6")]
     pub is_edited: bool,
     /// The same the other way round.

@@ -65,7 +65,7 @@ pub(crate) struct Findings {
     pub(crate) other_brightness: bool,
     pub(crate) other_sharpness: bool,
     pub(crate) has_overlay: bool,
-    /// Whether the first and the second has the overlay, or is the grey one.
+    /// Whether the first and the second has the overlay, is the grey one, or has burnt-out highlights.
     pub(crate) is_edited: [bool; 2],
 }
 
@@ -129,7 +129,9 @@ fn compare_places(overlap: &Overlap, noise: f32, tone: &Tone, so_far: Findings) 
         && our_ground.abs_diff(their_ground) <= SAME_GROUND
         && (tone.shade > OTHER_SHADE || colour.tinted)
         && colours.are_of_one_hue();
-    let is_edited = |side| changed == Changed::Overlay(side) || (colours.one_is_grey && colours.paler == side);
+    let is_edited = |side| {
+        changed == Changed::Overlay(side) || (colours.one_is_grey && colours.paler == side) || tone.burnt == Some(side)
+    };
     Findings {
         other_content: changed == Changed::Content,
         recoloured: colour.recoloured || is_other_model,

@@ -85,7 +85,7 @@ async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
         |at: usize| put[at].copies.iter().map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()));
     ensure!(kinds(0).eq([("2.jpg", CopyKind::SamePicture)]) && kinds(1).count() == 0, "{put:?}");
 
-    home.says("model load tiny/dinov2", "")?;
+    home.says("model add tiny/dinov2", "")?;
     home.says("collection create test --model dinov2", "")?;
     omma.put_images("test", vec![asking("leaked", 3)?, asking("fresh", 5)?]).await?;
     let leaks = home.json("duplicates -c test --in photos")?;

@@ -8,13 +8,17 @@ use omma_client::proto::*;
 use omma_client::{Omma, image_from_picture};
 use omma_integration_tests::client::request_id;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, seed};
 use rand::seq::SliceRandom;
 
 use super::family;
 
 const PATIENCE: Duration = Duration::from_secs(180);
-const SCENES: u64 = 16;
+/// With more, the model would not name all copies of such alike drawings, and the test would be about the model.
+const SCENES: u64 = 3;
+/// Further drawings, so that the job takes several steps.
+const OTHERS: u64 = 100;
 
 async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
     for some in images.chunks(16) {
@@ -42,6 +46,9 @@ async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
 async fn any_cluster_finds_the_same_groups() -> Result<()> {
     let files = (0..SCENES).map(family).collect::<Result<Vec<_>>>()?.into_iter().flatten();
     let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();
+    for n in 0..OTHERS {
+        images.push(image_from_picture(format!("other-{n}"), jpeg(&draw(1000 + n, 160, 120), 90)?));
+    }
     let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
     store(&omma, &images).await?;
     let expected = groups(&omma).await?;

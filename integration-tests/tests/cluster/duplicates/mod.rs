@@ -7,18 +7,19 @@ use anyhow::Result;
 use bytes::Bytes;
 use image::imageops::{FilterType, flip_horizontal, resize};
 use image::{Rgb, RgbImage};
-use omma_integration_tests::pictures::{crop, jpeg};
+use omma_integration_tests::pictures::{crop, draw, jpeg};
 use omma_integration_tests::vectors::generator;
 use rand::RngExt;
 
-/// A picture with enough corners to find its parts: rectangles on a coloured ground.
+/// A drawing with enough corners to find its parts. Models tell such drawings apart by their large shapes.
 fn scene(seed: u64) -> RgbImage {
-    let mut rng = generator(seed, 0xD0B1);
-    let mut picture = RgbImage::from_pixel(400, 300, Rgb(rng.random()));
-    for largest in (0..120).map(|n| 140 - n) {
-        let (left, top, colour) = (rng.random_range(0..400), rng.random_range(0..300), Rgb(rng.random()));
-        let (right, bottom) = (left + rng.random_range(8..largest), top + rng.random_range(8..largest));
-        (top..bottom.min(300)).for_each(|y| (left..right.min(400)).for_each(|x| picture.put_pixel(x, y, colour)));
+    let (mut rng, mut picture) = (generator(seed, 0xD0B1), draw(seed, 400, 300));
+    for _ in 0..150 {
+        let (left, top, factor) = (rng.random_range(0..380), rng.random_range(0..280), rng.random_range(0.5..0.8));
+        let (right, bottom) = (left + rng.random_range(6..20), top + rng.random_range(6..20));
+        for (x, y) in (top..bottom).flat_map(|y| (left..right).map(move |x| (x, y))) {
+            picture[(x, y)] = Rgb(picture[(x, y)].0.map(|level| (f32::from(level) * factor) as u8));
+        }
     }
     picture
 }

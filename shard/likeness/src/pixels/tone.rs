@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use super::Overlap;
 use super::blocks::{Block, SIDE};
-use crate::least_squares::{LeastSquares, median};
+use crate::least_squares::{LeastSquares, median, quantile};
 
 /// Rounds of reweighting.
 const ROUNDS: usize = 5;
@@ -20,6 +20,9 @@ const VISIBLE: f32 = 3.0;
 /// What a filter does to the contrast; beyond, it is more likely a black and a white model of one thing.
 const CONTRASTS: RangeInclusive<f32> = 0.4..=2.5;
 
+/// Highlights are burnt out if so many places are above this level, and the other picture's levels there are so far apart.
+const BURNT: (usize, f32, f32) = (8, 244.0, 16.0);
+
 #[derive(Debug, Default)]
 pub(super) struct Tone {
     /// The mean change in levels; 0 if people would not see it.
@@ -27,6 +30,8 @@ pub(super) struct Tone {
     /// How much lighter or darker the blocks are that are not clipped, on average. Blur does not change this.
     pub(super) shade: f32,
     pub(super) is_extreme: bool,
+    /// The index of the picture whose highlights are burnt out where the other still has shades.
+    pub(super) burnt: Option<usize>,
 }
 
 /// The terms of a cubic, which is added to a level.
@@ -52,6 +57,7 @@ pub(super) fn equalise(overlap: &mut Overlap, blocks: &[Block]) -> Tone {
     // What was clipped cannot be brought back, so the other picture is clipped too.
     let clipped = |side: usize| pairs.iter().filter(|pair| !UNCLIPPED.contains(&pair[side])).count();
     let changed = usize::from(clipped(1) < clipped(0));
+    let burnt = (0..2).find(|side| is_burnt(&pairs, *side));
     pairs.iter_mut().for_each(|pair| pair.swap(0, changed));
     pairs.retain(|pair| pair.iter().any(|level| UNCLIPPED.contains(level)));
     let curve = fit(&pairs);
@@ -70,10 +76,17 @@ pub(super) fn equalise(overlap: &mut Overlap, blocks: &[Block]) -> Tone {
         blocks.iter().map(|block| block.means).filter(|means| means.iter().any(|mean| UNCLIPPED.contains(mean)));
     let (sum, count) = steps.fold((0.0, 0.0), |(sum, count), [ours, theirs]| (sum + ours - theirs, count + 1.0_f32));
     Tone {
+        burnt: burnt.filter(|_| change > VISIBLE),
         shade: sum.abs() / count.max(1.0),
         change: if change > VISIBLE { change } else { 0.0 },
         is_extreme: is_reversed || !CONTRASTS.contains(&contrast),
     }
+}
+
+/// A darkened copy has fewer clipped places, too, but no shades in them.
+fn is_burnt(pairs: &[[f32; 2]], side: usize) -> bool {
+    let others = || pairs.iter().filter(|pair| pair[side] > BURNT.1).map(|pair| pair[1 - side]);
+    others().count() >= BURNT.0 && quantile(others(), 0.9) - quantile(others(), 0.1) > BURNT.2
 }
 
 fn fit(pairs: &[[f32; 2]]) -> Curve {

@@ -26,6 +26,17 @@ fn filters_leave_the_same_picture() {
 }
 
 #[test]
+fn a_brighter_copy_is_the_edited_one_and_a_darker_one_is_not_taken_for_the_original() {
+    let scene = Canvas::scene(1);
+    let bright = scene.recoloured(|colour| colour.map(|value| (value * 1.8).min(255.0)));
+    assert_eq!(likeness(&scene, &bright).unwrap().is_edited, [false, true]);
+    assert_eq!(
+        likeness(&bright, &bright.recoloured(|colour| colour.map(|value| value * 0.7))).unwrap().is_edited,
+        [false; 2]
+    );
+}
+
+#[test]
 fn turned_and_mirrored_pictures_are_the_same() {
     let scene = Canvas::scene(2);
     let black = |width, height| Canvas::plain(width, height, BLACK);

@@ -26,7 +26,7 @@ const HITS_IN_A_CROWD: usize = 256;
 /// Candidates that are looked at together. Further ones follow as long as these have a copy. A job needs fewer, because it
 /// looks from both sides of a pair.
 const ROUND: usize = 10;
-const ROUND_OF_JOB: usize = 3;
+const ROUND_OF_JOB: usize = 2;
 /// Candidates with a higher score are look-alikes, such as pages of text, whose order says little. A job looks at a request's
 /// round of them.
 const ALIKE_SCORE: f32 = 0.8;
@@ -147,7 +147,7 @@ impl<'a> Finder<'a> {
         let (mut findings, is_full) = (Findings::default(), hits.len() == HITS);
         let lowest = hits.last().map_or(0.0, |hit| hit.score);
         let has_ended = self.go_through(subject, hits, &mut findings).await?;
-        if !has_ended && is_full && findings.seen.len() < ROUND_OF_JOB && !subject.thumbnail.is_empty() {
+        if !has_ended && is_full && findings.seen.len() <= ROUND_OF_JOB && !subject.thumbnail.is_empty() {
             let embedding = std::slice::from_ref(&subject.embedding);
             let mut more = self.collection.search(self.vector.id, embedding, HITS_IN_A_CROWD).await?.concat();
             more.retain(|hit| hit.score < lowest - SCORE_NOISE);
