@@ -52,7 +52,7 @@ class Relation:
     differences: tuple[str, ...] = ()
     """Any of `turned`, `mirrored`, `grey`, `brightness`, `sharpness`, `overlay`, `colours` and `content`."""
     is_edited: bool = False
-    """Whether the image shows that it was made of the other: it has a caption or a border, or has lost colours or highlights."""
+    """Whether the image shows that it was made of the other: by a caption, a border, blur, or lost colours or highlights."""
     transform: tuple[float, ...] = field(default=(), repr=False)
     """Six numbers a to f: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other picture, in fractions of
     their widths and heights."""

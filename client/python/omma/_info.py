@@ -160,9 +160,14 @@ class Job:
     ended: datetime | None
 
     @property
+    def _total(self) -> int:
+        # Only a job that fills a vector does not count its skipped images as done.
+        return self.done + self.remaining + (self.skipped if self.kind == "fill_vector" else 0)
+
+    @property
     def progress(self) -> float:
         """The share of the images that the job has dealt with, from 0 to 1."""
-        total = self.done + self.remaining + self.skipped
+        total = self._total
         return self.done / total if total and self.state != "done" else float(self.state in ("done", "waiting"))
 
     def __repr__(self) -> str:
@@ -170,7 +175,7 @@ class Job:
         what = f"{self.model} for {self.collection}" if self.model else f"{work} in {self.collection}"
         facts = [
             self.state,
-            f"{self.done:,} of {self.done + self.remaining + self.skipped:,} images",
+            f"{self.done:,} of {self._total:,} images",
             f"{self.rate:.0f}/s" if self.rate else "",
             f"{timedelta(seconds=round(self.time_left.total_seconds()))} left" if self.time_left else "",
             f"{self.skipped:,} skipped" if self.skipped else "",

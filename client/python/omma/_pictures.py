@@ -80,6 +80,10 @@ def new_image(id: str, picture: Any, *attributes: Mapping[str, Any] | None) -> p
     if picture is not None or not image.embeddings:
         content = to_content(picture)
         image.MergeFrom(pb.NewImage(picture=content) if isinstance(content, bytes) else pb.NewImage(embedding=content))
+    if hasattr(picture, "getexif") and min(picture.size) > 2 * _SHORT_SIDE:
+        # It was scaled down, and must not pass for the smaller of two copies. Orientations from 5 on swap the sides.
+        size = picture.size[::-1] if picture.getexif().get(0x0112) in (5, 6, 7, 8) else picture.size
+        image.file_attributes["width"].integer_value, image.file_attributes["height"].integer_value = size
     return image
 
 

@@ -25,3 +25,12 @@ def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client)
         assert photos.get("a")["taken"] == datetime(2024, 5, 1, 12, 30, tzinfo=UTC) and photos.info().keep_places
     finally:
         db.delete_collection(photos.name)
+
+
+def test_a_picture_that_is_scaled_down_keeps_its_size(db: omma.Client) -> None:
+    photos = db.collection("sizes", create=True)
+    try:
+        photos.put("large", Image.radial_gradient("L").resize((3000, 2500)))
+        assert (photos.get("large")["width"], photos.get("large")["height"]) == (3000, 2500)
+    finally:
+        db.delete_collection(photos.name)

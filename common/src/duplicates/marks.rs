@@ -108,6 +108,10 @@ impl Marks {
                 self.separations.push(change.separation);
             }
         }
+        // It may have been hidden after a job had read it.
+        if self.membership.is_none() && self.decision == Decision::Hidden {
+            self.decision = Decision::Unspecified;
+        }
         self.matches = change.matches.or(self.matches.take());
     }
 }

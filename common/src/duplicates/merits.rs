@@ -8,17 +8,19 @@ use crate::file_attributes::Attributes;
 /// What speaks for keeping an image. The greater one is better; earlier fields count first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Merits {
+    /// It is no page or frame of a larger file.
+    pub is_whole_file: bool,
     /// Width times height; 0 if unknown.
     pub pixels: u64,
     /// Before the size, because a copy that was saved again often has more bytes, and no date.
-    has_date: bool,
+    pub has_date: bool,
     /// Proportional to the size of a JPEG that looks as good.
     weight: u64,
 }
 
 impl Merits {
-    /// The merits of an image with these file attributes.
-    pub fn of(file: &Attributes) -> Self {
+    /// The merits of the image `id` with these file attributes.
+    pub fn of(id: &str, file: &Attributes) -> Self {
         let kind = |name: &str| file.get(name).and_then(|value| value.kind.as_ref());
         let number = |name| if let Some(Kind::IntegerValue(n)) = kind(name) { n.unsigned_abs() } else { 0 };
         let factor = match kind("format") {
@@ -27,6 +29,8 @@ impl Merits {
             _ => 2,
         };
         Self {
+            // The id of a film's frame is a media fragment.
+            is_whole_file: !file.contains_key("pages") && !id.contains("#t="),
             pixels: number("width").saturating_mul(number("height")),
             has_date: file.contains_key("taken"),
             weight: number("bytes").saturating_mul(factor),
@@ -57,7 +61,7 @@ mod tests {
     fn the_reason_is_the_first_merit_that_differs() {
         let of = |width: u32, format: &str, bytes: u32, taken: Option<u32>| {
             let file = json!({ "width": width, "height": 10, "format": format, "bytes": bytes, "taken": taken });
-            Merits::of(&crate::file_attributes::from_json(file.as_object().unwrap()))
+            Merits::of("a", &crate::file_attributes::from_json(file.as_object().unwrap()))
         };
         let jpeg = of(10, "JPEG", 100, None);
         for (better, reason) in [

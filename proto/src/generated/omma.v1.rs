@@ -45,7 +45,8 @@ pub struct Relation {
     #[prost(enumeration = "Difference", repeated, tag = "5")]
     #[serde(with = "crate::json::AllNamed::<Difference>")]
     pub differences: ::prost::alloc::vec::Vec<i32>,
-    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours or highlights.
+    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
+    /// sharpness.
     #[prost(bool, tag = "6")]
     pub is_edited: bool,
     /// The same the other way round.
@@ -1408,8 +1409,8 @@ pub struct DuplicateImage {
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relation: ::core::option::Option<Relation>,
-    /// Whether to keep it: by the decisions, or else as Omma proposes. Other shots, and pictures that contain the centre,
-    /// are kept unless they are hidden.
+    /// Whether to keep it: by the decisions, or else as Omma proposes. Other shots, pictures that contain the centre, and
+    /// pages or frames of larger files are kept unless they are hidden.
     #[prost(bool, tag = "3")]
     pub keep: bool,
     /// For an image that is not kept: why the kept one is preferred.
@@ -1419,7 +1420,7 @@ pub struct DuplicateImage {
     #[prost(enumeration = "Decision", tag = "5")]
     #[serde(with = "crate::json::Named::<Decision>")]
     pub decision: i32,
-    /// Those of width, height, bytes, format, taken, camera and folder that its file knows.
+    /// Those of width, height, bytes, format, pages, taken, camera and folder that its file knows.
     #[prost(btree_map = "string, message", tag = "6")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

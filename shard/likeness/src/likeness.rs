@@ -47,7 +47,7 @@ pub struct Likeness {
     /// Each at most once, in the order of their declaration.
     pub differences: Vec<Difference>,
     /// Whether the first and the second shows that it was made of the other: it has a caption or a border, or has lost its
-    /// colours or highlights. Of a mirrored copy, nobody can tell.
+    /// colours, highlights or sharpness. Of a mirrored copy, nobody can tell.
     pub is_edited: [bool; 2],
     /// 0..1, higher is closer after aligning: among the copies of one picture, the least altered has the highest.
     pub agreement: f32,

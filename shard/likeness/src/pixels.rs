@@ -65,7 +65,7 @@ pub(crate) struct Findings {
     pub(crate) other_brightness: bool,
     pub(crate) other_sharpness: bool,
     pub(crate) has_overlay: bool,
-    /// Whether the first and the second has the overlay, is the grey one, or has burnt-out highlights.
+    /// Whether the first and the second has the overlay, is the grey or the blurred one, or has burnt-out highlights.
     pub(crate) is_edited: [bool; 2],
 }
 
@@ -100,7 +100,7 @@ fn compare_blocks(overlap: &mut Overlap, blocks: Vec<Block>) -> Findings {
     if blocks.is_empty() || (correlation < HOPELESS && !is_featureless) {
         return different;
     }
-    let (blur, blocks) = sharpness::equalise(overlap, blocks);
+    let (blur, softer, blocks) = sharpness::equalise(overlap, blocks);
     let tone = tone::equalise(overlap, &blocks);
     let other_brightness = tone.change > 0.0;
     let blocks = if other_brightness { blocks::measure(overlap) } else { blocks };
@@ -113,7 +113,8 @@ fn compare_blocks(overlap: &mut Overlap, blocks: Vec<Block>) -> Findings {
         return Findings { correlation, is_aligned: is_aligned && correlation > needed, ..different };
     }
     let other_sharpness = noise > VISIBLE.0 || blur > VISIBLE.1;
-    let so_far = Findings { correlation, is_aligned, other_brightness, other_sharpness, ..different };
+    let is_edited = overlap.in_order([0, 1].map(|side| blur > VISIBLE.1 && side == softer));
+    let so_far = Findings { is_edited, correlation, is_aligned, other_brightness, other_sharpness, ..different };
     compare_places(overlap, noise, &tone, so_far)
 }
 
@@ -138,7 +139,7 @@ fn compare_places(overlap: &Overlap, noise: f32, tone: &Tone, so_far: Findings) 
         tinted: colour.tinted,
         one_is_grey: colours.one_is_grey,
         has_overlay: matches!(changed, Changed::Overlay(_)),
-        is_edited: if overlap.first_is_finer { [1, 0] } else { [0, 1] }.map(is_edited),
+        is_edited: [0, 1].map(|at| so_far.is_edited[at] || overlap.in_order([0, 1].map(is_edited))[at]),
         ..so_far
     }
 }

@@ -1,8 +1,10 @@
 //! Stores decisions about duplicates.
 
 use clap::Args;
-use omma_client::Omma;
-use omma_client::proto::{CopyKind, DecideDuplicatesRequest, Decision, DuplicateImage, ImageIds};
+use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds};
+use omma_client::{ListOptions, Omma, filter};
+use omma_common::duplicates::marks::HIDDEN;
+use omma_common::duplicates::relation::is_copy;
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
@@ -69,11 +71,21 @@ pub(super) async fn reset(context: &Context, omma: &Omma, Ids { ids, within }: I
 
 pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, hides: bool) -> Result<(), CliError> {
     let Chosen { mut ids, kind, all, within } = chosen;
-    // A group that only has other shots is listed only on request.
-    let shots = (all && !hides).then_some(CopyKind::AnotherShot);
-    for listed in (all || kind.is_some()).then(|| copy_kind(kind)).into_iter().chain(shots) {
-        let images = groups::groups_of(omma, &within.collection, listed).await?.into_iter().flat_map(|g| g.images);
-        ids.extend(images.filter(|image| is_meant(image, kind, hides)).map(|image| image.id));
+    if all && !hides {
+        // Also those whose centre is gone, which are in no listed group.
+        let hidden =
+            ListOptions { filter: Some(filter::exists(HIDDEN)), page_size: MAX_IDS as u32, ..ListOptions::default() };
+        let take = |image: Image| {
+            ids.push(image.id);
+            true
+        };
+        omma.each_image(&within.collection, &hidden, take).await?;
+    } else if all || kind.is_some() {
+        for group in groups::groups_of(omma, &within.collection, copy_kind(kind)).await? {
+            ids.extend(
+                group.images.iter().filter(|image| is_meant(image, &group, kind, hides)).map(|image| image.id.clone()),
+            );
+        }
     }
     ids.sort_unstable();
     ids.dedup();
@@ -85,8 +97,12 @@ pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, h
     report(context, ids.len(), if hides { hidden } else { "Searches find {} again." })
 }
 
-fn is_meant(image: &DuplicateImage, kind: Option<Kind>, hides: bool) -> bool {
-    let is_of_kind = kind.is_none() || image.relation.as_ref().is_some_and(|own| own.kind() == copy_kind(kind));
+fn is_meant(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, hides: bool) -> bool {
+    // A centre is of the kind of the copy that was chosen instead.
+    let mut chosen =
+        group.images.iter().filter(|other| other.decision() == Decision::Kept).flat_map(|other| &other.relation);
+    let relation = image.relation.as_ref().or_else(|| chosen.find(|relation| is_copy(relation.kind())));
+    let is_of_kind = kind.is_none() || relation.is_some_and(|own| own.kind() == copy_kind(kind));
     is_of_kind
         && match image.decision() {
             Decision::Hidden => !hides,

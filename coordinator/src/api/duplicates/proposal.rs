@@ -5,10 +5,11 @@ use std::collections::HashMap;
 
 use omma_common::duplicates::Merits;
 use omma_common::duplicates::marks::Marks;
+use omma_proto::attributes::string;
 use omma_proto::v1::{CopyKind, Decision, DuplicateGroup, DuplicateImage, Image, KeepReason, Relation};
 
 /// The attributes of a file that help to choose.
-const SHOWN: [&str; 7] = ["bytes", "camera", "folder", "format", "height", "taken", "width"];
+const SHOWN: [&str; 8] = ["bytes", "camera", "folder", "format", "height", "pages", "taken", "width"];
 
 /// An image that is in a group.
 pub(super) struct Member {
@@ -39,6 +40,22 @@ fn is_cropped(image: &DuplicateImage) -> bool {
     image.relation.as_ref().is_some_and(|relation| relation.kind() == CopyKind::PartOf && !relation.is_whole)
 }
 
+fn merits(image: &DuplicateImage) -> Merits {
+    Merits::of(&image.id, &image.file_attributes)
+}
+
+/// Whether the image's file may be more than a copy, although its picture is one: it has other pages or frames, or it is a
+/// dated photo that the centre shows smaller, as a collage does.
+fn is_worth_more(image: &DuplicateImage, centre: Merits) -> bool {
+    let (own, is_gif) = (merits(image), image.file_attributes.get("format") == Some(&string("GIF")));
+    let share =
+        image.relation.as_ref().and_then(|relation| relation.r#box).map_or(1.0, |part| part.width * part.height);
+    let is_sharper = own.has_date && !centre.has_date && own.pixels as f32 > 1.2 * share * centre.pixels as f32;
+    !own.is_whole_file
+        || (is_gif && kind(image).is_some_and(|kind| kind != CopyKind::Identical))
+        || (is_cropped(image) && is_sharper)
+}
+
 /// Whether the image shows something that the centre does not.
 fn shows_more(image: &DuplicateImage) -> bool {
     image.relation.as_ref().is_some_and(|relation| relation.kind() == CopyKind::AnotherShot || relation.is_whole)
@@ -66,9 +83,10 @@ fn with_twins(mut members: Vec<Member>) -> Vec<DuplicateImage> {
 
 /// Why the centre, with these merits, is preferred to a copy.
 fn reason_against(copy: &DuplicateImage, centre: Merits) -> KeepReason {
-    let own = Merits::of(&copy.file_attributes);
+    let own = merits(copy);
     match &copy.relation {
         _ if is_cropped(copy) => KeepReason::NotCropped,
+        _ if centre.pixels > own.pixels => KeepReason::MorePixels,
         Some(relation) if relation.is_edited || own > centre => KeepReason::NotEdited,
         _ => centre.reason_over(own),
     }
@@ -79,7 +97,7 @@ pub(super) fn group(members: Vec<Member>) -> Option<DuplicateGroup> {
     let mut images = with_twins(members);
     images.sort_by(|a, b| (kind(a), &a.id).cmp(&(kind(b), &b.id)));
     let group_id = images.first().filter(|centre| centre.relation.is_none() && images.len() > 1)?.id.clone();
-    let merits = |image: &DuplicateImage| Merits::of(&image.file_attributes);
+    let centre = merits(&images[0]);
     let copies = images
         .iter()
         .filter(|image| !shows_more(image) && image.identical_to.is_empty() && image.decision() != Decision::Hidden);
@@ -90,7 +108,7 @@ pub(super) fn group(members: Vec<Member>) -> Option<DuplicateGroup> {
         let reason = match (image.decision(), &best) {
             (Decision::Kept, _) => KeepReason::Unspecified,
             (Decision::Unspecified, Some(best)) if best.id == image.id => KeepReason::Unspecified,
-            (Decision::Unspecified, _) if shows_more(image) => KeepReason::Unspecified,
+            (Decision::Unspecified, _) if shows_more(image) || is_worth_more(image, centre) => KeepReason::Unspecified,
             _ if !image.identical_to.is_empty() => KeepReason::FirstId,
             (_, Some(best)) if best.relation.is_none() && !shows_more(image) => reason_against(image, merits(best)),
             _ => KeepReason::Decided,
@@ -145,6 +163,31 @@ mod tests {
             assert!(images.iter().filter(|image| image.keep).map(|image| &image.id).eq(expected), "{images:?}");
             assert_eq!((kind(&images[1]), images[1].identical_to.as_str()), (Some(CopyKind::Identical), expected[1]));
         }
+    }
+
+    #[test]
+    fn a_file_with_other_pages_or_frames_is_never_proposed_for_removal() {
+        let member = |(id, (name, value)): (&str, (&str, _))| {
+            let relation =
+                (id != "centre").then(|| Relation { kind: CopyKind::SamePicture.into(), ..Default::default() });
+            let image = DuplicateImage {
+                id: id.into(),
+                relation,
+                file_attributes: [(name.into(), value)].into(),
+                ..Default::default()
+            };
+            Member { group_id: "centre".into(), digest: id.into(), image }
+        };
+        let jpeg = || ("format", string("JPEG"));
+        let files = [
+            ("centre", jpeg()),
+            ("a", ("pages", integer(2))),
+            ("b", ("format", string("GIF"))),
+            ("c#t=1", jpeg()),
+            ("d", jpeg()),
+        ];
+        let images = group(files.map(member).into()).unwrap().images;
+        assert!(images.iter().map(|image| image.keep).eq([true, true, true, true, false]));
     }
 
     #[test]

@@ -59,6 +59,7 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     home.says("delete 1-small.jpg", "")?;
     home.says("duplicates", "")?;
     ensure!(hits(&home, "")? == 3, "a picture is shown again once its kept copy is gone");
+    home.says("delete 1.jpg", "")?;
     home.says("duplicates unhide --all", "2 images")?;
     home.says("duplicates", "")?;
     std::fs::copy(home.folder.join("shots/3.jpg"), home.folder.join("new.jpg"))?;

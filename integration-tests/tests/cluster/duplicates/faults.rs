@@ -47,13 +47,14 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     let files = (0..SCENES).map(family).collect::<Result<Vec<_>>>()?.into_iter().flatten();
     let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();
     for n in 0..OTHERS {
-        images.push(image_from_picture(format!("other-{n}"), jpeg(&draw(1000 + n, 160, 120), 90)?));
+        images.push(image_from_picture(format!("other-{n}"), jpeg(&draw(1000 + n, 400, 300), 90)?));
     }
     let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
     store(&omma, &images).await?;
     let expected = groups(&omma).await?;
     let sizes: Vec<_> = expected.iter().map(|group| group.images.len()).collect();
-    ensure!(sizes == [5; SCENES as usize], "{sizes:?}");
+    let ids: Vec<_> = expected.iter().flat_map(|group| &group.images).map(|image| &image.id).collect();
+    ensure!(sizes == [5; SCENES as usize], "{ids:?}");
     retries_have_no_second_effect(&single, &omma).await?;
     drop(single);
 

@@ -22,7 +22,7 @@ pub(crate) struct Overlap<'a> {
     /// For each row, the pixels that lie well inside both pictures; never one at the edge of the grid.
     pub(super) spans: Vec<Range<usize>>,
     finer: Plane,
-    pub(super) first_is_finer: bool,
+    first_is_finer: bool,
 }
 
 impl<'a> Overlap<'a> {
@@ -51,6 +51,11 @@ impl<'a> Overlap<'a> {
         let mut overlap = Self { pictures, maps, planes, spans: Vec::new(), finer, first_is_finer };
         overlap.correct(Affine::IDENTITY);
         Some(overlap)
+    }
+
+    /// Turns the values of the coarser and the finer picture into those of the first and the second.
+    pub(super) fn in_order<T>(&self, [coarser, finer]: [T; 2]) -> [T; 2] {
+        if self.first_is_finer { [finer, coarser] } else { [coarser, finer] }
     }
 
     /// From pixels of the first picture to pixels of the second.

@@ -11,8 +11,8 @@ const NEGLIGIBLE: f32 = 0.2;
 /// The variance of the strongest blur, 4 pixels: with more, anything looks like anything.
 const STRONGEST: f32 = 16.0;
 
-/// Returns the blur that was added, in pixels, and the blocks after it.
-pub(super) fn equalise(overlap: &mut Overlap, mut blocks: Vec<Block>) -> (f32, Vec<Block>) {
+/// Returns the blur that was added, in pixels, the index of the picture that had it already, and the blocks after it.
+pub(super) fn equalise(overlap: &mut Overlap, mut blocks: Vec<Block>) -> (f32, usize, Vec<Block>) {
     let estimate = |blocks: &[Block]| {
         weighted_median(blocks.iter().map(|block| (block.blur.0, block.blur.1 * block.correlation().max(0.0))))
     };
@@ -29,5 +29,5 @@ pub(super) fn equalise(overlap: &mut Overlap, mut blocks: Vec<Block>) -> (f32, V
         overlap.keep_away_from_edges(added.sqrt());
         blocks = blocks::measure(overlap);
     }
-    (added.sqrt(), blocks)
+    (added.sqrt(), 1 - sharper, blocks)
 }

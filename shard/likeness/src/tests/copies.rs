@@ -10,7 +10,7 @@ use crate::affine::Affine;
 fn assert_same(original: &Canvas, copy: &Canvas, differences: &[Difference]) {
     let found = likeness(original, copy).unwrap();
     assert_eq!((found.kind, &found.differences[..]), (Kind::SamePicture, differences));
-    let shows_it = differences.contains(&Grey) || differences.contains(&Overlay);
+    let shows_it = [Grey, Overlay, Sharpness].iter().any(|sign| differences.contains(sign));
     assert!(!found.is_edited[0] && (found.is_edited[1] || !shows_it), "{:?}", found.is_edited);
 }
 

@@ -18,7 +18,8 @@ use super::subject::{Identity, seen_from};
 /// Most pictures that one centre considers.
 const MAX_CANDIDATES: usize = 2 * MAX_GROUP_IMAGES;
 
-/// An edited copy is the better one if it has more than so many times the pixels. Turning a picture can double them.
+/// An edited copy is the better one if it has more than so many times the pixels, and has not lost the date.
+/// Turning a picture can double them.
 const EDITED_PIXELS: u64 = 3;
 
 /// An image that has a match, or is one.
@@ -66,22 +67,26 @@ pub(super) struct Groups {
 
 impl Graph {
     pub(super) fn new(mut images: Vec<Entry>) -> Self {
-        let pixels: HashMap<_, _> = images.iter().map(|image| (image.identity, image.merits.pixels)).collect();
-        let mut pictures: HashMap<_, _> = pixels.keys().map(|identity| (*identity, Picture::default())).collect();
+        let mut merits = HashMap::<_, Merits>::new();
+        for image in &images {
+            merits.entry(image.identity).and_modify(|best| *best = image.merits.max(*best)).or_insert(image.merits);
+        }
+        let mut pictures: HashMap<_, _> = merits.keys().map(|identity| (*identity, Picture::default())).collect();
         let (mut relations, mut cropped, mut edited) = (HashMap::new(), HashSet::new(), HashSet::new());
         for image in &mut images {
             for found in image.marks.matches.take().into_iter().flat_map(|all| all.matches) {
-                let other = Identity::try_from(&found.identity[..]).ok().filter(|other| pixels.contains_key(other));
+                let other = Identity::try_from(&found.identity[..]).ok().filter(|other| merits.contains_key(other));
                 let (Some(other), Some(relation)) = (other, found.relation) else { continue };
                 let (low, high) = pair(image.identity, other);
                 let (part, whole) = if relation.is_whole { (high, low) } else { (low, high) };
                 // A photo is not the lesser copy of a small collage that shows it.
-                if relation.kind() == CopyKind::PartOf && pixels[&part] <= pixels[&whole] {
+                if relation.kind() == CopyKind::PartOf && merits[&part].pixels <= merits[&whole].pixels {
                     cropped.insert(part);
                 }
                 let (copy, original) = if relation.is_edited { (low, high) } else { (high, low) };
-                if relation.is_edited != relation.other_is_edited && pixels[&copy] / EDITED_PIXELS <= pixels[&original]
-                {
+                let (its, theirs) = (merits[&copy], merits[&original]);
+                let is_far_larger = its.pixels / EDITED_PIXELS > theirs.pixels && its.has_date >= theirs.has_date;
+                if relation.is_edited != relation.other_is_edited && !is_far_larger {
                     edited.insert(copy);
                 }
                 pictures.entry(low).or_default().linked.insert(high);

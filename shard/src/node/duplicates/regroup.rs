@@ -1,17 +1,18 @@
 //! The last stage of a job: reads all matches of a collection, and stores the groups of those images whose groups have changed.
 //! It begins anew after a failure, and comes to the same result.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use futures::future::try_join_all;
 use omma_common::duplicates::Merits;
 use omma_common::duplicates::marks::{GROUP, HIDDEN, MATCHES, Marks};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, exists};
-use omma_proto::internal::v1::{GetImagesRequest, ListGroupRequest, MarkChange, Match, Membership, PutRecord};
-use omma_proto::v1::{CopyKind, Decision, Image, Relation};
+use omma_proto::internal::v1::{GetImagesRequest, ListGroupRequest};
+use omma_proto::v1::{Image, Relation};
 
 use super::grouping::{Entry, Graph, Pair, pair};
+use super::memberships::changes;
 use super::{Finder, Subject};
 use crate::runtime::blocking;
 
@@ -82,7 +83,7 @@ impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
         let wanted = GetImagesRequest { ids, include_marks: true, include_embedding: true, ..Default::default() };
         found.extend(finder.collection.get(wanted).await?);
         for mut image in found {
-            let (marks, merits) = (Marks::take(&mut image.attributes), Merits::of(&image.file_attributes));
+            let (marks, merits) = (Marks::take(&mut image.attributes), Merits::of(&image.id, &image.file_attributes));
             let (etag, Subject { id, identity, .. }) = (image.etag.clone(), Subject::of(image, finder.vector()));
             images.insert(id.clone(), Entry { id, etag, identity, merits, marks });
         }
@@ -131,50 +132,4 @@ fn known_relations(images: &[Entry]) -> HashMap<Pair, Relation> {
         Some((pair(image.identity, centre.identity[..].try_into().ok()?), centre.relation.clone()?))
     });
     known.collect()
-}
-
-/// The records that give each image the membership that `centres` say, if it has another one. No picture stays hidden without
-/// a copy that searches find.
-fn changes(graph: &Graph, centres: &[Option<usize>]) -> Vec<PutRecord> {
-    let relation = |at: usize| centres[at].filter(|centre| *centre != at).and_then(|centre| graph.relation(at, centre));
-    let (mut kinds, mut shown) = (HashMap::<_, BTreeSet<_>>::new(), HashSet::new());
-    let mut seen = HashSet::new();
-    let is_twin: Vec<_> =
-        graph.images.iter().zip(centres).map(|(image, centre)| !seen.insert((image.identity, *centre))).collect();
-    for (at, centre) in centres.iter().enumerate().filter_map(|(at, centre)| Some((at, (*centre)?))) {
-        kinds
-            .entry(centre)
-            .or_default()
-            .extend(relation(at).map(|relation| if is_twin[at] { CopyKind::Identical.into() } else { relation.kind }));
-        shown.extend((graph.images[at].marks.decision != Decision::Hidden).then_some(centre));
-    }
-    let change = |(at, image): (usize, &Entry)| {
-        let membership = centres[at].map(|centre| {
-            let (Entry { id, identity, .. }, is_centre) = (&graph.images[centre], centre == at);
-            let stored = graph.relations.get(&pair(image.identity, *identity)).cloned().flatten();
-            Membership {
-                group_id: id.clone(),
-                centre: (!is_centre).then(|| Match {
-                    id: String::new(),
-                    identity: identity.to_vec().into(),
-                    relation: stored.filter(|_| image.identity != *identity),
-                }),
-                relation: relation(at),
-                is_twin: is_twin[at],
-                kinds: kinds[&centre].iter().copied().filter(|_| is_centre).collect(),
-            }
-        });
-        let is_lost = centres[at].is_none_or(|centre| centre == at && !shown.contains(&centre));
-        let decision = (is_lost && image.marks.decision == Decision::Hidden).then_some(Decision::Unspecified.into());
-        (membership != image.marks.membership || decision.is_some()).then(|| {
-            let mark = MarkChange { membership: Some(membership.unwrap_or_default()), decision, ..Default::default() };
-            PutRecord {
-                id: image.id.clone(),
-                expected_etag: Some(image.etag.clone()),
-                mark: Some(mark),
-                ..Default::default()
-            }
-        })
-    };
-    graph.images.iter().enumerate().filter_map(change).collect()
 }
