@@ -73,7 +73,10 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     omma.set_group_count(4).await?;
     ensure!(groups(&omma).await? == expected, "after a kill");
     let has_moved = async |_: &Cluster, status: GetClusterStatusResponse| {
-        ensure!(status.groups.len() == 4 && omma.slot_moves().await?.is_empty(), "slots still move");
+        ensure!(
+            status.groups.iter().any(|group| group.group_id == 4) && omma.slot_moves().await?.is_empty(),
+            "slots still move"
+        );
         Ok(())
     };
     cluster.wait_until("a fourth group", PATIENCE, has_moved).await?;
