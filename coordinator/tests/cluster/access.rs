@@ -139,7 +139,7 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
         }
         let expected = match rpc.as_str() {
             "ListJobs" | "GetJob" => 3,
-            "PauseJob" | "ResumeJob" | "CancelJob" | "ListModels" => 2,
+            "PauseJob" | "ResumeJob" | "CancelJob" | "ListModels" | "FindDuplicates" => 2,
             _ => 1,
         };
         assert_eq!(allowed, expected, "the roles for {rpc}");

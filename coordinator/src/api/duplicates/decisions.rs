@@ -64,17 +64,13 @@ fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
         ("show", &request.show, decided(Decision::Unspecified)),
         ("reset", &request.reset, MarkChange { reset: true, ..MarkChange::default() }),
     ];
-    let sets = request.not_duplicates.iter().map(|set| &set.ids);
-    let count = lists.iter().map(|(_, ids, _)| *ids).chain(sets.clone()).map(Vec::len).sum();
-    validate::count("decisions", count, "ids", MAX_IDS)?;
-    for ids in sets {
-        if ids.len() < 2 {
-            return Err(ApiError::field("not_duplicates", "needs at least two ids in each list"));
-        }
+    validate::at_most("not_duplicates", ["has", "entries"], request.not_duplicates.len(), "ids", MAX_IDS)?;
+    for pb::ImageIds { ids } in &request.not_duplicates {
         lists.push(("not_duplicates", ids, MarkChange { separation: separation(ids), ..MarkChange::default() }));
     }
     let mut changes = Changes::new();
     for (field, ids, change) in lists {
+        validate::at_most(field, ["has", "ids, with the other lists"], changes.len() + ids.len(), "ids", MAX_IDS)?;
         for id in ids {
             validate::image_id(field, id)?;
             if changes.insert(id.clone(), (field, change.clone())).is_some() {
@@ -82,7 +78,11 @@ fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
             }
         }
     }
-    Ok(changes)
+    if request.not_duplicates.iter().any(|set| set.ids.len() < 2) {
+        return Err(ApiError::field("not_duplicates", "needs at least two ids in each list"));
+    }
+    let nothing = || ApiError::field("keep", "is empty, and so are hide, show, not_duplicates and reset");
+    Some(changes).filter(|changes| !changes.is_empty()).ok_or_else(nothing)
 }
 
 /// The same for the same ids, so that a repeated decision changes nothing.

@@ -58,6 +58,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "AddVectorRequest" => vec![("vector", nested(kind, "vector"))],
         "DropVectorRequest" => vec![("vector", name)],
         "BackupEmbedding" => vec![("vector", text("default"))],
+        "ListCopiesRequest" => vec![("reference", text(COLLECTION))],
         "GetImageRequest" => vec![("id", name)],
         "ReadBackupRequest" => vec![("backup_token", text("1-1-1"))],
         _ => vec![],

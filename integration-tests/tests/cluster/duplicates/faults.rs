@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use omma_client::proto::duplicate_service_client::DuplicateServiceClient;
 use omma_client::proto::*;
 use omma_client::{Omma, image_from_picture};
 use omma_integration_tests::client::request_id;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::convergence::{Shape, not_converged};
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, seed};
 use rand::seq::SliceRandom;
@@ -85,7 +86,10 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
         "after a move"
     );
     ensure!(groups(&omma).await? == expected, "once more");
-    cluster.wait_converged(PATIENCE).await.map(drop)
+    let are_equal = async |cluster: &Cluster, status| {
+        not_converged(&status, Shape { groups: 4, ..cluster.shape() }).map_or(Ok(()), |why| Err(anyhow!(why)))
+    };
+    cluster.wait_until("equal replicas", PATIENCE, are_equal).await
 }
 
 async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result<()> {
