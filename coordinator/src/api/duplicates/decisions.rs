@@ -42,14 +42,17 @@ pub(in crate::api) async fn decide(
             by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| async move {
                 let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
                 let request = ImportRecordsRequest { header, records, request_id };
-                Ok((group, call_leader(context.cluster(), group, context.deadline, request).await?.applied_index))
+                Ok::<_, ApiError>((
+                    group,
+                    call_leader(context.cluster(), group, context.deadline, request).await?.applied_index,
+                ))
             });
         let mut session = Session::default();
         session.require(METADATA_GROUP, map.epoch);
-        try_join_all(writes)
-            .await
-            .map(|all| all.into_iter().for_each(|(group, index)| session.require(group, index)))
-            .map(|()| session)
+        for (group, index) in try_join_all(writes).await? {
+            session.require(group, index);
+        }
+        Ok(session)
     };
     // The refusal of one group says nothing about what others have stored.
     let session = repeat_if_moved(context, 0, send).await.map_err(outcome_unknown)?;

@@ -27,8 +27,8 @@ const HITS_IN_A_CROWD: usize = 256;
 /// looks from both sides of a pair.
 const ROUND: usize = 10;
 const ROUND_OF_JOB: usize = 2;
-/// Candidates with a higher score are look-alikes, such as pages of text, whose order says little. A job looks at a request's
-/// round of them.
+/// Candidates with a higher score are look-alikes, such as pages of text, whose order says little. So even a job looks at up
+/// to `ROUND` of them.
 const ALIKE_SCORE: f32 = 0.8;
 /// Identical pictures score at least this, whichever machines have encoded them.
 const IDENTICAL_SCORE: f32 = 0.9999;
@@ -221,10 +221,8 @@ impl<'a> Finder<'a> {
             |c: &Subject| c.identity != subject.identity && !c.thumbnail.is_empty() && !subject.thumbnail.is_empty();
         let in_doubt = candidates.iter().filter(|candidate| is_in_doubt(candidate));
         let pair = |c: &&Subject| Candidate { thumbnail: c.thumbnail.clone(), is_first: c.identity < subject.identity };
-        let (pairs, comparer) = (
-            in_doubt.map(pair).collect::<Vec<_>>(),
-            if purpose == Purpose::Job { &node.job_comparer } else { &node.comparer },
-        );
+        let pairs: Vec<_> = in_doubt.map(pair).collect();
+        let comparer = if purpose == Purpose::Job { &node.job_comparer } else { &node.comparer };
         let mut looks = match pairs.is_empty() {
             true => Vec::new().into_iter(),
             false => comparer.compare(subject.thumbnail.clone(), pairs, purpose.client(), deadline).await?.into_iter(),

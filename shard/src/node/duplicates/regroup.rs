@@ -25,14 +25,17 @@ const PAGE: usize = 500;
 /// Images that are compared with a centre at once.
 const COMPARED: usize = 16;
 
-/// Gives each call to other nodes the latest cluster map and its own deadline. Fails once the work should end.
-pub(in crate::node) struct Regrouping<F>(pub(in crate::node) F);
+pub(in crate::node) struct Regrouping<F> {
+    /// Gives each call to other nodes the latest cluster map and its own deadline. Fails once the work should end.
+    pub(in crate::node) next_finder: F,
+}
 
 impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
     pub(in crate::node) async fn run(&self) -> Result<(), ApiError> {
         let images = self.read().await?;
-        let known = known_relations(&images);
-        let (mut graph, mut round) = (blocking(move || Graph::new(images)).await, 0);
+        let (known, mut graph) =
+            blocking(move || (known_relations(&images), Graph::new(images.into_values().collect()))).await;
+        let mut round = 0;
         let centres = loop {
             let groups;
             (groups, graph) = blocking(move || (graph.groups(), graph)).await;
@@ -42,34 +45,43 @@ impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
             self.settle(&mut graph, groups.in_doubt, &known).await?;
             round += 1;
         };
-        for page in blocking(move || changes(&graph, &centres)).await.chunks(PAGE) {
-            self.0()?.collection.mark(page.to_vec()).await?;
+        // Even freeing millions of entries would hold up the runtime.
+        let changes = blocking(move || {
+            drop(known);
+            changes(&graph, &centres)
+        })
+        .await;
+        for page in changes.chunks(PAGE) {
+            self.finder()?.collection.mark(page.to_vec()).await?;
         }
         Ok(())
     }
 
+    fn finder(&self) -> Result<Finder<'a>, ApiError> {
+        (self.next_finder)()
+    }
+
     /// The images that have marks, and those that their matches name.
-    async fn read(&self) -> Result<Vec<Entry>, ApiError> {
-        let (first, mut images) = (self.0()?, HashMap::new());
+    async fn read(&self) -> Result<HashMap<String, Entry>, ApiError> {
+        let (first, mut images) = (self.finder()?, HashMap::new());
         let filter = Some(any_of([MATCHES, GROUP, HIDDEN].map(exists)));
         let all = ListGroupRequest { filter, count: PAGE as u32, include_marks: true, ..Default::default() };
         for group in first.collection.groups() {
             let mut after = Some(Default::default());
             while let Some(from) = after {
-                let page = self.0()?.collection.list(group, ListGroupRequest { after: from, ..all.clone() }).await?;
+                let page =
+                    self.finder()?.collection.list(group, ListGroupRequest { after: from, ..all.clone() }).await?;
                 after = page.images.last().filter(|_| page.more).map(|last| last.sort_key.clone());
                 self.add(page.images.into_iter().filter_map(|listed| listed.image).collect(), &mut images).await?;
             }
         }
-        let matches = images.values().flat_map(|image| &image.marks.matches).flat_map(|all| &all.matches);
-        let named: HashSet<_> =
-            matches.map(|found| &found.id).filter(|id| !images.contains_key(*id)).cloned().collect();
-        for ids in Vec::from_iter(named).chunks(PAGE) {
+        let (named, mut images) = blocking(move || (named_by_matches(&images), images)).await;
+        for ids in named.chunks(PAGE) {
             let wanted = GetImagesRequest { ids: ids.to_vec(), include_marks: true, ..Default::default() };
-            let found = self.0()?.collection.get(wanted).await?;
+            let found = self.finder()?.collection.get(wanted).await?;
             self.add(found, &mut images).await?;
         }
-        Ok(images.into_values().collect())
+        Ok(images)
     }
 
     async fn add(&self, found: Vec<Image>, images: &mut HashMap<String, Entry>) -> Result<(), ApiError> {
@@ -79,7 +91,7 @@ impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
         }
         // Only the identity of an image without a picture needs its embedding.
         let (mut found, bare): (Vec<_>, Vec<_>) = found.into_iter().partition(|i| !i.content_digest.is_empty());
-        let (finder, ids) = (self.0()?, bare.into_iter().map(|image| image.id).collect());
+        let (finder, ids) = (self.finder()?, bare.into_iter().map(|image| image.id).collect());
         let wanted = GetImagesRequest { ids, include_marks: true, include_embedding: true, ..Default::default() };
         found.extend(finder.collection.get(wanted).await?);
         for mut image in found {
@@ -116,7 +128,7 @@ impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
     }
 
     async fn look(&self, centre: &str, ids: &[String]) -> Result<Vec<(Pair, Option<Relation>)>, ApiError> {
-        let finder = self.0()?;
+        let finder = self.finder()?;
         let mut subjects = finder.subjects([ids, &[centre.to_owned()]].concat(), false).await?;
         let Some(centre) = subjects.remove(centre) else { return Ok(Vec::new()) };
         let others: Vec<_> = subjects.values().collect();
@@ -125,9 +137,16 @@ impl<'a, F: Fn() -> Result<Finder<'a>, ApiError>> Regrouping<F> {
     }
 }
 
+/// The ids in the matches of `images` that are not among them.
+fn named_by_matches(images: &HashMap<String, Entry>) -> Vec<String> {
+    let matches = images.values().flat_map(|image| &image.marks.matches).flat_map(|all| &all.matches);
+    let named: HashSet<_> = matches.map(|found| &found.id).filter(|id| !images.contains_key(*id)).collect();
+    named.into_iter().cloned().collect()
+}
+
 /// What earlier jobs have found between images and their centres.
-fn known_relations(images: &[Entry]) -> HashMap<Pair, Relation> {
-    let known = images.iter().filter_map(|image| {
+fn known_relations(images: &HashMap<String, Entry>) -> HashMap<Pair, Relation> {
+    let known = images.values().filter_map(|image| {
         let centre = image.marks.membership.as_ref()?.centre.as_ref()?;
         Some((pair(image.identity, centre.identity[..].try_into().ok()?), centre.relation.clone()?))
     });

@@ -54,7 +54,7 @@ impl Step<'_> {
     /// Takes as long as it needs, but ends soon after the job is paused or another node leads.
     pub(super) async fn form_groups(&self, job_id: u64) -> Result<(), ApiError> {
         let (node, group) = (self.node, self.shard.replica.group());
-        let next_call = || {
+        let next_finder = || {
             let metadata = node.metadata.current();
             if !metadata.jobs.iter().any(|job| job.id == job_id && progress::has_work(&metadata, job, group)) {
                 return Err(ApiError::new(Reason::JobEnded, "the job is paused or has ended"));
@@ -63,7 +63,7 @@ impl Step<'_> {
             finder(node, self.uid)
         };
         let _turn = self.turns.groupings.acquire().await;
-        Regrouping(next_call).run().await?;
+        Regrouping { next_finder }.run().await?;
         report::complete_duplicates(node, job_id).await
     }
 }

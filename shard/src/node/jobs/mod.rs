@@ -106,18 +106,11 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
         let took = begun.elapsed();
         progress::note_step(&mut part, done_count, took, result.as_ref().err());
         reporter.note_step(job, &mut part, done_count).await;
+        let has_next_stage = matches!(job.work, Some(Work::FindDuplicates(_)));
         let wait = match result {
             Err(_) => RETRY_WAIT,
-            // The next stage should not wait.
-            Ok(()) if matches!(job.work, Some(Work::FindDuplicates(_))) => {
-                if part.finished {
-                    TICK
-                } else {
-                    Duration::ZERO
-                }
-            }
             // Looking for work may be dear while slots move.
-            Ok(()) if part.finished && done_count == 0 => (took * 10).clamp(TICK, 10 * STEP_TIME),
+            Ok(()) if part.finished && done_count == 0 && !has_next_stage => (took * 10).clamp(TICK, 10 * STEP_TIME),
             Ok(()) if part.finished => TICK,
             Ok(()) => Duration::ZERO,
         };
