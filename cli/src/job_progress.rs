@@ -5,6 +5,7 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use omma_client::proto::{Collection, Job, JobKind, JobState, VectorState};
 use omma_client::{ClientError, Omma, SearchOptions, query};
+use omma_common::regions::regions_of;
 use omma_common::shutdown::Shutdown;
 use tokio::time::{Instant, sleep};
 
@@ -146,8 +147,16 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
     if vector.background && job.state() == JobState::Waiting {
         lines.push(format!("Job {} follows new pictures in the background.", job.job_id));
     }
-    let others: Vec<_> = collection.vectors.iter().filter(|v| v.name != *model && !v.model.is_empty()).collect();
+    let others: Vec<_> =
+        collection.vectors.iter().filter(|v| v.name != *model && !v.model.is_empty() && !v.regions).collect();
+    if default == model
+        && regions_of(vector, &collection.vectors).is_none()
+        && collection.vectors.iter().any(|v| v.regions)
+    {
+        lines.push(format!("It has no regions yet: `omma collection update {name} --regions on` adds them."));
+    }
     lines.push(match others.as_slice() {
+        _ if vector.regions => "Searches by a picture now also find things inside the images, and say where.".to_owned(),
         _ if default != model && vector.state() == VectorState::Filling => format!(
             "Until then, {default} stays the default; `omma collection update {name} --default-model {model}` switches now."
         ),

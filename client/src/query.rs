@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use omma_proto::v1::weighted_target::Target as Part;
-use omma_proto::v1::{Embedding, Filter, GroupBy, Mixture, Query, WeightedTarget, WeightedVector, query::Target};
+use omma_proto::v1::{
+    BoundingBox, Embedding, Filter, GroupBy, Mixture, Query, WeightedTarget, WeightedVector, query::Target,
+};
 
 /// The lowest relevance of images that really match a query, with every model: a value for `Query::min_relevance`.
 pub const ALIKE: f32 = 0.5;
@@ -33,14 +35,19 @@ pub fn text(words: impl Into<String>, k: u32) -> Query {
 
 /// Combines up to 16 targets, each with its weight. A negative weight avoids what is similar to its target.
 pub fn mixture(parts: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
-    let part = |(target, weight)| WeightedTarget { target: Some(target), weight: Some(weight) };
+    let part = |(target, weight)| WeightedTarget { target: Some(target), weight: Some(weight), r#box: None };
     let mut parts: Vec<_> = parts.into_iter().map(part).collect();
-    if let [WeightedTarget { weight: Some(1.0), target }] = &mut parts[..]
+    if let [WeightedTarget { weight: Some(1.0), target, .. }] = &mut parts[..]
         && let Some(target) = target.take()
     {
         return of(target.into(), k);
     }
     of(Target::Mixture(Mixture { parts }), k)
+}
+
+/// Searches for only a part of the query's picture or stored image.
+pub fn cropped(query: Query, part: BoundingBox) -> Query {
+    Query { r#box: Some(part), ..query }
 }
 
 /// Limits the hits of a query to `max_hits` for each value of an attribute.

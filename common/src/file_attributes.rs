@@ -6,11 +6,14 @@
 use std::collections::BTreeMap;
 
 use omma_proto::attributes::{float, integer, parse_timestamp, string, strings, timestamp};
-use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeValue, BoundingBox};
 use prost::Message;
 use prost_types::Timestamp;
 use serde_json::{Map, Value};
+
+use crate::boxes;
+use crate::limits::MAX_BOXES;
 
 /// Values by their names.
 pub type Attributes = BTreeMap<String, AttributeValue>;
@@ -20,6 +23,7 @@ pub const RESERVED: &str = "omma.file";
 /// All that pass [`check`] have fewer bytes together.
 pub const MAX_BYTES: usize = 8 << 10;
 const OVERRIDDEN: &str = "omma.file.";
+const BOXES: &str = "boxes";
 const PLACE: &str = "place.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,10 +33,12 @@ enum Type {
     Integer,
     Float,
     Time,
+    Boxes,
 }
 
-const KNOWN: [(&str, Type); 17] = [
+const KNOWN: [(&str, Type); 18] = [
     ("body_part", Type::Text),
+    (BOXES, Type::Boxes),
     ("bytes", Type::Integer),
     ("camera", Type::Text),
     ("folder", Type::Text),
@@ -51,6 +57,7 @@ const KNOWN: [(&str, Type); 17] = [
     ("year", Type::Integer),
 ];
 const MAX_TEXT_BYTES: usize = 256;
+const MAX_BOX_BYTES: usize = 64;
 const MAX_KEYWORDS: usize = 64;
 const MAX_KEYWORD_BYTES: usize = 2048;
 /// The years 1 to 9999.
@@ -80,6 +87,11 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
                 if SECONDS.contains(&time.seconds) && (0..1_000_000_000).contains(&time.nanos)),
             "a time",
         ),
+        (Type::Boxes, kind) => (
+            matches!(kind, Some(Kind::StringListValue(list)) if list.values.len() <= MAX_BOXES
+                && list.values.iter().all(|text| text.len() <= MAX_BOX_BYTES && boxes::parse(text).is_ok())),
+            "a list of at most 16 texts LEFT,TOP,WIDTH,HEIGHT",
+        ),
     };
     if fits { Ok(()) } else { Err(format!("must be {expected}")) }
 }
@@ -92,7 +104,7 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
         Type::Float => value.as_f64().map(float),
         Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
         Type::Time => Some(timestamp(Timestamp { seconds: value.as_i64()?, nanos: 0 })),
-        Type::Texts => {
+        Type::Texts | Type::Boxes => {
             let (texts, mut bytes) = (value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS), 0);
             Some(strings(texts.take_while(|text| {
                 // With its tag and its length.
@@ -108,6 +120,19 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
 /// Leaves out the place, unless the collection keeps places.
 pub fn retain_kept(file: &mut Attributes, keep_places: bool) {
     file.retain(|name, _| keep_places || !name.starts_with(PLACE));
+}
+
+/// The boxes that the sender of a `file` has named.
+pub fn boxes(file: &Attributes) -> Vec<BoundingBox> {
+    let Some(Kind::StringListValue(list)) = file.get(BOXES).and_then(|list| list.kind.as_ref()) else {
+        return Vec::new();
+    };
+    list.values.iter().filter_map(|text| boxes::parse(text).ok()).collect()
+}
+
+/// The attribute that [`boxes()`] reads; none without boxes.
+pub fn of_boxes(named: &[BoundingBox]) -> Option<(String, AttributeValue)> {
+    (!named.is_empty()).then(|| (BOXES.to_owned(), strings(named.iter().copied().map(boxes::to_text))))
 }
 
 /// Whether files may have a time of this name. No image may expire by it.

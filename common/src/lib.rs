@@ -1,6 +1,7 @@
 //! Code that all Omma processes share.
 //!
-//! Pure: [`ids`], [`filter`], [`slot`], [`vector`], [`topk`], [`session`], [`cache`], [`models`]. With side effects: [`error`],
+//! Pure: [`ids`], [`filter`], [`slot`], [`vector`], [`boxes`], [`regions`], [`topk`], [`session`], [`cache`], [`models`].
+//! With side effects: [`error`],
 //! [`deadline`], [`retry`], [`shutdown`], [`log_limit`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
 //! `server` also adds `serve`, `metrics`, `rpc` and `admin`.
 
@@ -8,6 +9,7 @@
 
 #[cfg(feature = "server")]
 pub mod admin;
+pub mod boxes;
 pub mod cache;
 pub mod deadline;
 pub mod duplicates;
@@ -27,6 +29,7 @@ pub mod model_files;
 pub mod models;
 pub mod panics;
 pub mod per_value;
+pub mod regions;
 pub mod retry;
 #[cfg(feature = "server")]
 pub mod rpc;

@@ -10,6 +10,10 @@ pub const MAX_REQUEST_ID_BYTES: usize = 64;
 pub const MAX_DIMENSION: u32 = 8192;
 /// Most named vectors of a collection.
 pub const MAX_VECTORS: usize = 8;
+/// Most boxes that a caller may send with a picture.
+pub const MAX_BOXES: usize = 16;
+/// Most regions or views of one image in one named vector.
+pub const MAX_REGIONS: usize = 24;
 /// Most models of a cluster.
 pub const MAX_MODELS: usize = 32;
 /// Most jobs of a cluster that have not ended.
@@ -71,5 +75,7 @@ pub const DEFAULT_MAX_PICTURE_BYTES: usize = 16 << 20;
 pub const DEFAULT_MAX_PICTURE_PIXELS: u64 = 64_000_000;
 /// Largest gRPC message between any two processes. A PutImages request with pictures fits.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
+/// The feature level from which all nodes of a cluster know regions, and vector spaces of whole pictures.
+pub const REGIONS_FEATURE_LEVEL: u32 = 7;
 /// Deadline of a request without its own, in seconds.
 pub const DEFAULT_DEADLINE_SECONDS: u64 = 30;

@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+use omma_proto::v1::{Model, VectorSpace};
+
 use crate::cache;
 use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
@@ -95,6 +97,29 @@ pub fn name_in_cluster(name: &str) -> String {
 pub fn is_plain(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(plain)
+}
+
+/// Follows the id of a model's vector space in that of the space in which the model sees all of each picture.
+const WHOLE_SUFFIX: &str = "-whole";
+
+/// The vector space in which a model sees all of each picture, from its own one, in which its publisher may crop them.
+pub fn whole_space(own: &VectorSpace) -> VectorSpace {
+    VectorSpace { id: format!("{}{WHOLE_SUFFIX}", own.id), dimension: own.dimension }
+}
+
+/// The id of a model's own vector space, from that or from the id of its [`whole_space`].
+pub fn own_space_id(id: &str) -> &str {
+    id.strip_suffix(WHOLE_SUFFIX).unwrap_or(id)
+}
+
+/// Whether this is the id of a [`whole_space`], in which long pictures have views along their length.
+pub fn has_views(id: &str) -> bool {
+    id.starts_with("omma-enc-") && id.ends_with(WHOLE_SUFFIX)
+}
+
+/// Whether `model` computes the embeddings of `space`.
+pub fn computes(model: &Model, space: &VectorSpace) -> bool {
+    model.vector_space.as_ref().is_some_and(|own| own.id == own_space_id(&space.id) && own.dimension == space.dimension)
 }
 
 #[cfg(test)]

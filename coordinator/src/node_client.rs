@@ -142,6 +142,7 @@ requests! {
         Read find_copies(FindCopiesRequest.header) -> FindCopiesResponse;
         Read begin_group_backup(BeginGroupBackupRequest.header) -> BeginGroupBackupResponse;
         Read read_group_backup(ReadGroupBackupRequest.header) -> ReadGroupBackupResponse;
+        Read locate_picture(LocatePictureRequest) -> LocatePictureResponse;
         Read encode_picture(EncodePictureRequest) -> EncodePictureResponse;
         Read encode_text(EncodeTextRequest) -> EncodeTextResponse;
         Write store_model_file(StoreModelFileRequest) -> StoreModelFileResponse;

@@ -31,6 +31,19 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     })
 }
 
+/// A drawing with enough corners to find its parts. Models tell such drawings apart by their large shapes.
+pub fn scene(seed: u64) -> RgbImage {
+    let (mut rng, mut picture) = (generator(seed, 0xD0B1), draw(seed, 400, 300));
+    for _ in 0..150 {
+        let (left, top, factor) = (rng.random_range(0..380), rng.random_range(0..280), rng.random_range(0.5..0.8));
+        let (right, bottom) = (left + rng.random_range(6..20), top + rng.random_range(6..20));
+        for (x, y) in (top..bottom).flat_map(|y| (left..right).map(move |x| (x, y))) {
+            picture[(x, y)] = Rgb(picture[(x, y)].0.map(|level| (f32::from(level) * factor) as u8));
+        }
+    }
+    picture
+}
+
 /// Encodes a picture as PNG.
 ///
 /// # Errors

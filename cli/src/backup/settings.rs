@@ -38,13 +38,15 @@ pub(super) struct Vector {
     /// Empty: callers supply the embeddings.
     pub(super) model: String,
     pub(super) background: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) regions: bool,
 }
 
 impl Vector {
     fn of(vector: NamedVector) -> Self {
-        let NamedVector { name, id, vector_space, model, background, state: _, image_count: _ } = vector;
+        let NamedVector { name, id, vector_space, model, background, regions, state: _, image_count: _ } = vector;
         let VectorSpace { id: vector_space, dimension } = vector_space.unwrap_or_default();
-        Self { name, id, vector_space, dimension, model, background }
+        Self { name, id, vector_space, dimension, model, background, regions }
     }
 
     pub(super) fn space(&self) -> VectorSpace {
@@ -53,7 +55,7 @@ impl Vector {
 
     /// Whether this vector's embeddings would be restored into `other`. Those of the first vector have no name.
     fn fits(&self, other: &Self) -> bool {
-        self.space() == other.space()
+        (self.space(), self.regions) == (other.space(), other.regions)
             && if self.id == FIRST_VECTOR { other.id == self.id } else { other.name == self.name }
     }
 }

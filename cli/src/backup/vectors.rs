@@ -1,10 +1,10 @@
 //! Gives a restored collection its named vectors, and the cluster their models.
 
-use omma_client::proto::{Collection, Model, NewVector, VectorSpace};
+use omma_client::proto::{Collection, Model, NamedVector, NewVector, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::ids::FIRST_VECTOR;
 use omma_common::limits::MAX_VECTORS;
-use omma_common::models::recommended;
+use omma_common::models::{computes, own_space_id, recommended};
 
 use super::settings::{Settings, Vector};
 use crate::exit::CliError;
@@ -23,7 +23,7 @@ pub(super) async fn prepare(
 ) -> Result<Vec<NewVector>, CliError> {
     let (known, mut vectors) = (omma.list_models().await?.models, Vec::new());
     for vector in settings.vectors() {
-        let mut model = known.iter().find(|model| model.vector_space == Some(vector.space())).cloned();
+        let mut model = known.iter().find(|model| computes(model, &vector.space())).cloned();
         if model.is_none() && !vector.model.is_empty() && !without_models {
             model = Some(hand_over(omma, &vector, &known).await?);
         }
@@ -32,6 +32,7 @@ pub(super) async fn prepare(
             background: vector.background && model.is_some(),
             model: model.map(|model| model.name).unwrap_or_default(),
             name: vector.name,
+            regions: vector.regions,
         });
     }
     Ok(vectors)
@@ -39,8 +40,8 @@ pub(super) async fn prepare(
 
 async fn hand_over(omma: &Omma, vector: &Vector, known: &[Model]) -> Result<Model, CliError> {
     let Vector { model: name, vector_space: space, .. } = vector;
-    let why = match handover::if_at_hand(omma, name, space).await? {
-        Some(model) if model.vector_space == Some(vector.space()) => return Ok(model),
+    let why = match handover::if_at_hand(omma, name, own_space_id(space)).await? {
+        Some(model) if computes(&model, &vector.space()) => return Ok(model),
         Some(other) => {
             // Only loading it could show its vector space.
             if known.iter().all(|model| model.name != other.name) {
@@ -109,8 +110,8 @@ pub(super) async fn fill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, 
     let (collection, mut jobs) = (omma.get_collection(name).await?, Vec::new());
     for vector in &collection.vectors {
         if !vector.model.is_empty() && vector.image_count() < collection.image_count() {
-            let (model, background) = (vector.model.clone(), vector.background);
-            let again = NewVector { name: vector.name.clone(), model, background, vector_space: None };
+            let NamedVector { name: own_name, model, background, vector_space, regions, .. } = vector.clone();
+            let again = NewVector { name: own_name, model, background, vector_space, regions };
             jobs.push((vector.name.clone(), omma.add_vector(name, again).await?.job_id));
         }
     }

@@ -4,11 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use omma_client::proto::query::Target;
 use omma_client::proto::weighted_target::Target as Part;
 use omma_client::proto::{
-    Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedVector,
+    BoundingBox, Consistency, Embedding, Filter, GroupBy, Hit, Query, SearchResponse, SearchTimings, WeightedVector,
 };
 use omma_client::{SearchOptions, filter, query};
+use omma_common::boxes;
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{DEFAULT_K, MAX_K};
@@ -33,6 +35,13 @@ pub(crate) struct SearchArgs {
     /// "siglip2,dinov2-small:2". A weight is from 0.001 to 100, and 1 if left out.
     #[arg(long = "model", visible_alias = "vector", value_name = "NAME[:WEIGHT]", value_delimiter = ',', value_parser = weighted)]
     vectors: Vec<WeightedVector>,
+    /// Search for only this part of the picture or stored image, in fractions of its width and height: 0.5,0,0.5,0.5 is its
+    /// top right quarter.
+    #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = crop)]
+    crop: Option<BoundingBox>,
+    /// Compare only whole images, even if the collection has regions.
+    #[arg(long)]
+    without_regions: bool,
     /// Number of hits.
     #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
@@ -65,7 +74,7 @@ pub(crate) struct SearchArgs {
     /// Return the copies of one picture or stored image, and say what kind each is. A second look at the pictures decides,
     /// not the score.
     #[arg(long, conflicts_with_all = ["vectors", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
-                                      "distinct", "filter", "consistency", "allow_partial"])]
+                                      "distinct", "filter", "consistency", "allow_partial", "crop", "without_regions"])]
     copies: bool,
     /// Only images whose attributes satisfy this filter, such as "colour = 'red' and price < 10"; see below.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
@@ -136,13 +145,14 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     let mut query = Query {
         distinct: args.distinct,
         include_hidden: args.hidden,
+        without_regions: args.without_regions,
         min_score: args.min_score,
         min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
         accuracy: args.accuracy,
         filter: args.filter,
         vectors: args.vectors,
         group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
-        ..query::mixture(parts.clone(), args.k)
+        ..target(parts.clone(), args.crop, args.k)?
     };
     let omma = context.connect().await?;
     let options =
@@ -153,7 +163,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         && error.reason() == Some(Reason::PictureTooLarge)
     {
         fit(&mut parts, Limits::from_errors(std::iter::once(error))).await;
-        query.target = query::mixture(parts, args.k).target;
+        query.target = target(parts, args.crop, args.k)?.target;
         answer = omma.search(collection, query.clone(), &options).await;
     }
     let answer = answer?;
@@ -175,6 +185,25 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
     context.output.result(|| json!(answer), || human(collection, &answer, hits(&answer)))
+}
+
+/// The query for `parts`, of which `crop` is for the only picture or stored image that is wanted.
+fn target(parts: Vec<(Part, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<Query, CliError> {
+    let is_cropped =
+        |(part, weight): &(Part, f32)| *weight > 0.0 && matches!(part, Part::Picture(_) | Part::ImageId(_));
+    let positions: Vec<_> = (0..parts.len()).filter(|at| is_cropped(&parts[*at])).collect();
+    let mut query = query::mixture(parts, k);
+    match (&mut query.target, &positions[..]) {
+        _ if crop.is_none() => {}
+        (Some(Target::Mixture(mixture)), [only]) => mixture.parts[*only].r#box = crop,
+        (_, [_]) => query.r#box = crop,
+        _ => return Err(CliError::Usage("--box needs exactly one picture or --id".into())),
+    }
+    Ok(query)
+}
+
+fn crop(text: &str) -> Result<BoundingBox, String> {
+    boxes::parse(text).map_err(|problem| format!("it {problem}"))
 }
 
 async fn read_parts(args: TargetArgs) -> Result<Vec<(Part, f32)>, CliError> {
@@ -246,6 +275,12 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
             "\nHits may be missing: {models} has not seen {unseen} yet. `omma jobs` shows whether a job follows.\n"
         ));
     }
+    if answer.without_regions_count > answer.unseen_count {
+        let lacking = count(answer.without_regions_count, "image has", "images have");
+        out.push_str(&format!(
+            "\nHits may be missing: {lacking} no regions yet. `omma jobs` shows whether a job follows.\n"
+        ));
+    }
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));
     }
@@ -263,16 +298,26 @@ fn hits(answer: &SearchResponse) -> String {
     let mut columns = vec![">rank", ">score"];
     columns.extend(answer.hits.iter().any(|hit| hit.relevance.is_some()).then_some(">relevance"));
     columns.push("id");
+    let has_boxes = answer.hits.iter().any(|hit| hit.r#box.is_some());
+    columns.extend(has_boxes.then_some("where"));
     columns.extend(answer.hits.iter().any(|hit| !hit.attributes.is_empty()).then_some("attributes"));
     let mut table = Table::new(&columns);
     for (i, hit) in answer.hits.iter().enumerate() {
         let attributes = json!(hit.attributes).to_string();
         let mut cells = vec![(i + 1).to_string(), format!("{:.4}", hit.score)];
         cells.extend(hit.relevance.map(|relevance| format!("{relevance:.2}")));
-        cells.extend([hit.id.clone(), attributes]);
+        cells.extend([Some(hit.id.clone()), has_boxes.then(|| place(hit)), Some(attributes)].into_iter().flatten());
         table.row(cells);
     }
     table.render()
+}
+
+/// The box of a hit, as `--box` takes it.
+fn place(hit: &Hit) -> String {
+    let Some(part) = hit.r#box else { return String::new() };
+    let numbers =
+        boxes::to_array(part).map(|number| format!("{:.2}", (number * 100.0 + 0.01).floor() / 100.0)).join(",");
+    format!("{} {numbers}", if hit.located { "exactly" } else { "around" })
 }
 
 /// One line with the total time and the steps that took time.
@@ -281,13 +326,17 @@ pub(crate) fn where_time_went(t: &SearchTimings) -> String {
         let took = proto_duration(d.as_ref());
         (!took.is_zero()).then(|| format!("{name} {}", duration(took)))
     };
-    let list = |steps: [Option<String>; 3], begin: &str, end: &str| {
-        let steps = steps.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    let list = |steps: &[Option<String>], begin: &str, end: &str| {
+        let steps = steps.iter().flatten().cloned().collect::<Vec<_>>().join(", ");
         if steps.is_empty() { steps } else { format!("{begin}{steps}{end}") }
     };
     let of_encode = [step("decode", &t.decode), step("wait", &t.encode_queue), step("model", &t.inference)];
-    let encode = step("encode", &t.encode).map(|text| text + &list(of_encode, " (", ")"));
-    let steps = list([encode, step("shard groups", &t.fan_out), step("merge", &t.merge)], ": ", "");
+    let encode = step("encode", &t.encode).map(|text| text + &list(&of_encode, " (", ")"));
+    let steps = list(
+        &[encode, step("shard groups", &t.fan_out), step("merge", &t.merge), step("second look", &t.second_look)],
+        ": ",
+        "",
+    );
     format!("Took {}{steps}.", duration(proto_duration(t.total.as_ref())))
 }
 

@@ -41,7 +41,7 @@ pub(super) fn choose(
     let is_usable = |vector: &&NamedVector| {
         // A model can encode a query that lacks its vector; nothing can do that for a supplied one.
         let least = if vector.model.is_empty() { collection.image_count() } else { 1 };
-        each && vector.state() == VectorState::Ready && vector.image_count() >= least
+        each && !vector.regions && vector.state() == VectorState::Ready && vector.image_count() >= least
     };
     let mut chosen: Vec<_> =
         default.into_iter().chain(others.into_iter().filter(is_usable)).map(Combination::of).collect();
@@ -54,7 +54,7 @@ pub(super) fn choose(
         let is_chosen = chosen.iter().flat_map(|chosen| &chosen.vectors).any(|chosen| chosen.name == vector.name);
         let so = if is_chosen { "its figures are too low" } else { "it is left out" };
         let (has, all) = (thousands(vector.image_count()), thousands(collection.image_count()));
-        (vector.image_count() < collection.image_count() && (each || is_chosen))
+        (vector.image_count() < collection.image_count() && (each || is_chosen) && !vector.regions)
             .then(|| format!("{} has only {has} of {all} images, so {so}", vector.name))
     };
     let warnings = collection.vectors.iter().filter_map(warning).collect();

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple, TypeAlias, get_args
+from typing import Any, Literal, TypeAlias, get_args
 
+from omma._boxes import Box, box_of
 from omma._proto import api_pb2 as pb
 from omma._values import Value, attributes_from_proto
 from omma.errors import invalid_argument
@@ -31,15 +32,6 @@ def _name(enum: Any, prefix: str, number: int) -> Any:
     return enum.Name(number if number in enum.values() else 0).removeprefix(prefix).lower()
 
 
-class Box(NamedTuple):
-    """A rectangle in a picture, in fractions of its width and height from its top left corner: 0 to 1."""
-
-    left: float
-    top: float
-    width: float
-    height: float
-
-
 @dataclass(frozen=True)
 class Relation:
     """How a stored image relates to another picture."""
@@ -64,11 +56,10 @@ class Relation:
 
     @staticmethod
     def _from_proto(relation: pb.Relation) -> Relation:
-        box = relation.box
         return Relation(
             kind=_name(pb.CopyKind, "COPY_KIND_", relation.kind),
             is_whole=relation.is_whole,
-            box=Box(box.left, box.top, box.width, box.height) if relation.HasField("box") else None,
+            box=box_of(relation),
             differences=tuple(_name(pb.Difference, "DIFFERENCE_", number) for number in relation.differences),
             is_edited=relation.is_edited,
             transform=tuple(relation.transform),

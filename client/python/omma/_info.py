@@ -25,6 +25,7 @@ class Model:
 
     name: str
     vector_space: str
+    """Ends in `-whole` if the model sees all of each picture: see `CollectionModels.add_model`."""
     dimension: int
     """Number of floats per embedding."""
     supplied: bool
@@ -35,11 +36,14 @@ class Model:
     """Whether writes do not wait for it."""
     images: int | None
     """Number of images that it has seen. Present with `CollectionInfo.images`."""
+    regions: bool = False
+    """Whether these are the regions of the model with the same vector space. Searches by that one compare them, too."""
 
     @staticmethod
     def _from_proto(v: pb.NamedVector) -> Model:
         space, images = v.vector_space, v.image_count if v.HasField("image_count") else None
-        return Model(v.name, space.id, space.dimension, not v.model, v.state == pb.VECTOR_STATE_READY, v.background, images)
+        ready = v.state == pb.VECTOR_STATE_READY
+        return Model(v.name, space.id, space.dimension, not v.model, ready, v.background, images, v.regions)
 
 
 @dataclass(frozen=True)

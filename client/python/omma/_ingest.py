@@ -19,6 +19,7 @@ from blake3 import blake3
 from google.protobuf.message import Message
 
 from omma import _pictures, _sources, errors
+from omma._boxes import stored_boxes
 from omma._outage import FATAL_REASONS, MAX_FIRST_OUTAGE, MAX_OUTAGE, RESPONSE_TIMEOUT, Outage, refusal_delay
 from omma._progress import ProgressLine, ingest_line
 from omma._proto import api_pb2 as pb
@@ -223,7 +224,8 @@ class Ingest:
                     image.attributes[name].CopyFrom(stored.attributes[name])
             image.if_match, image.if_absent = stored.etag if stored else "", not stored
             has_same_attributes = stored and dict(image.attributes) == dict(stored.attributes)
-            adds_embeddings = image.reencode or image.embeddings or (stored and stored.needs_picture)
+            has_new_boxes = stored and image.boxes and [*image.boxes] != stored_boxes(stored)
+            adds_embeddings = image.reencode or image.embeddings or has_new_boxes or (stored and stored.needs_picture)
             (unchanged if is_same and has_same_attributes and not adds_embeddings else changed).append(entry)
         with self._lock:
             self._report.unchanged += len(unchanged)

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
+from omma._boxes import boxes_in
 from omma._proto import api_pb2 as pb
 from omma._values import attributes_to_proto, check_text
 from omma.errors import invalid_argument, missing_file
@@ -66,7 +67,8 @@ Picture: TypeAlias = str | os.PathLike[str] | bytes | bytearray | memoryview | F
 
 def new_image(id: str, picture: Any, *attributes: Mapping[str, Any] | None) -> pb.NewImage:
     """Returns an image to store. A dict that is called `embeddings` is no attribute: it has embeddings by the names of their
-    models, and then there need be no picture. Raises InvalidArgumentError for unsupported pictures and attributes.
+    models, and then there need be no picture. Nor is a list of rectangles that is called `boxes`. Raises
+    InvalidArgumentError for unsupported pictures and attributes.
     """
     image = pb.NewImage(id=check_text("the id", id))
     for some in attributes:
@@ -74,7 +76,10 @@ def new_image(id: str, picture: Any, *attributes: Mapping[str, Any] | None) -> p
             for name, values in embeddings.items():
                 image.embeddings[check_text("the name of a model", name)].CopyFrom(to_embedding(values))
         if some is not None:
-            others = {name: value for name, value in some.items() if name != "embeddings"} if embeddings else some
+            others = {**some, "embeddings": None} if embeddings else some
+            if (boxes := boxes_in(some)) is not None:
+                image.boxes.extend(boxes)
+                others = {**others, "boxes": None}
             for name, value in attributes_to_proto(others).items():
                 image.attributes[name].CopyFrom(value)
     if picture is not None or not image.embeddings:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from itertools import chain
 from typing import Any, Literal, TypeAlias, TypedDict
 
+from omma._boxes import to_box
 from omma._filters import Where, to_filter
 from omma._pictures import Picture, to_content
 from omma._proto import api_pb2 as pb
@@ -26,7 +28,7 @@ ranking."""
 
 
 class Part(TypedDict, total=False):
-    """One part of a query: exactly one of `picture`, `embedding`, `like` and `text`, and optionally a weight."""
+    """One part of a query: exactly one of `picture`, `embedding`, `like` and `text`, and optionally a weight and a box."""
 
     picture: Picture
     """A picture or an embedding."""
@@ -38,6 +40,8 @@ class Part(TypedDict, total=False):
     """Words, such as `a red bicycle`."""
     weight: float
     """-100 to 100, but not 0. A negative weight searches for the opposite. Default: 1."""
+    box: Iterable[float] | None
+    """Only this part of `picture` or `like`: (left, top, width, height) in fractions from 0 to 1."""
 
 
 class Query(TypedDict, total=False):
@@ -49,6 +53,7 @@ class Query(TypedDict, total=False):
     embedding: Any
     like: str
     text: str
+    box: Iterable[float] | None
     more: Iterable[str]
     less: Iterable[str]
     parts: Iterable[Part | Mapping[str, Any]]
@@ -61,6 +66,7 @@ class Query(TypedDict, total=False):
     group_size: int
     distinct: bool
     hidden: bool
+    without_regions: bool
     accuracy: float
 
 
@@ -88,6 +94,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         else None,
         distinct=bool(options.get("distinct")),
         include_hidden=bool(options.get("hidden")),
+        without_regions=bool(options.get("without_regions")),
         accuracy=options.get("accuracy"),
         vectors=_to_vectors(options.get("model", ())),
     )
@@ -97,6 +104,8 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
     if len(targets) > 1 or targets[0].weight != 1:
         query.mixture.CopyFrom(pb.Mixture(parts=targets))
         return query
+    if targets[0].HasField("box"):
+        query.box.CopyFrom(targets[0].box)
     match targets[0].WhichOneof("target"):
         case "embedding":
             query.embedding.CopyFrom(targets[0].embedding)
@@ -123,9 +132,13 @@ def _fields(what: str, value: Any) -> Mapping[str, Any]:
 
 def _collect_parts(options: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     more, less = check_ids(options.get("more", ())), check_ids(options.get("less", ()))
-    given: Iterator[Any] = ({name: options[name]} for name in _TARGETS if name in options)
+    given = {name: {name: options[name]} for name in _TARGETS if name in options}
+    if "box" in options:
+        if ("picture" in given) == ("like" in given):
+            raise invalid_argument("box= needs either a picture or like=; each of parts= can have a box of its own")
+        given["picture" if "picture" in given else "like"]["box"] = options["box"]
     more_parts, less_parts = (Part(like=i) for i in more), (Part(like=i, weight=_LESS_WEIGHT) for i in less)
-    return [*given, *more_parts, *less_parts, *options.get("parts", ())]
+    return [*given.values(), *more_parts, *less_parts, *options.get("parts", ())]
 
 
 Order: TypeAlias = Literal["newest", "oldest"]
@@ -145,16 +158,17 @@ def image_order(order_by: str | None, order: Order | None) -> pb.ImageOrder | No
 
 def _to_target(part: Mapping[str, Any]) -> pb.WeightedTarget:
     values = dict(_fields("a part", part))
-    weight = values.pop("weight", 1.0)
+    weight, box = values.pop("weight", 1.0), values.pop("box", None)
+    target = partial(pb.WeightedTarget, weight=weight, box=None if box is None else to_box(box))
     if len(values) != 1 or not values.keys() <= {*_TARGETS}:
         raise invalid_argument(
             f"a part needs exactly one of {', '.join(_TARGETS)}; this one has {', '.join(part) or 'none'}"
         )
     [(name, value)] = values.items()
     if name == "like":
-        return pb.WeightedTarget(image_id=check_text("like=", value), weight=weight)
+        return target(image_id=check_text("like=", value))
     if name == "text":
-        return pb.WeightedTarget(text=check_text("text=", value), weight=weight)
+        return target(text=check_text("text=", value))
     if isinstance(value, (Hit, Image)):
         raise invalid_argument(f"this is a stored image; search for similar ones with like={value.id!r}")
     try:
@@ -163,9 +177,7 @@ def _to_target(part: Mapping[str, Any]) -> pb.WeightedTarget:
         if error.reason == FILE_NOT_FOUND:
             error.advice = "to search by words use text=, and like= by the id of a stored image"
         raise
-    if isinstance(content, bytes):
-        return pb.WeightedTarget(picture=content, weight=weight)
-    return pb.WeightedTarget(embedding=content, weight=weight)
+    return target(picture=content) if isinstance(content, bytes) else target(embedding=content)
 
 
 def batches(queries: Iterable[pb.Query]) -> Iterator[list[pb.Query]]:

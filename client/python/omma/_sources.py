@@ -38,7 +38,7 @@ Source: TypeAlias = str | os.PathLike[str] | Table | Iterable[_Entry]
 
 Dicts, tables and datasets need a column `picture`, `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
 the id; if it is missing, the id is the path or the row number. All other columns become attributes, except for
-`embeddings` with dicts: see `CollectionWrites.put`."""
+`embeddings` with dicts and `boxes` with lists of rectangles: see `CollectionWrites.put`."""
 
 _PICTURE_COLUMNS = ("picture", "image", "embedding", "path", "file", "filename")
 _TABLES = (".csv", ".tsv", ".json", ".jsonl", ".parquet", ".xlsx")

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeAlias, TypeVar, overload
 
-from omma._copies import Box, Copy, CopyKind, Duplicate, DuplicateCount, DuplicateGroup, Relation
+from omma._boxes import Box, box_of
+from omma._copies import Copy, CopyKind, Duplicate, DuplicateCount, DuplicateGroup, Relation
 from omma._info import CollectionInfo, Job, Model, Node, Quantization, Status
 from omma._proto import api_pb2 as pb
 from omma._values import Value, attributes_from_proto, from_proto, to_datetime
@@ -75,6 +76,10 @@ class Hit:
     None if the model is not calibrated, and for your own embeddings."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """See `Image.file_attributes`."""
+    box: Box | None = None
+    """The part of the image that has the score: a region, or a view of a long picture. None for the whole image."""
+    located: bool = False
+    """Whether a second look has found the query's own picture in the image. `box` is then exactly where."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute: your own, or else the file's. Raises KeyError if the image does not have it."""
@@ -84,7 +89,7 @@ class Hit:
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
         own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
-        return Hit(hit.id, hit.score, own, relevance, of_file)
+        return Hit(hit.id, hit.score, own, relevance, of_file, box_of(hit), hit.located)
 
 
 @dataclass(frozen=True)
@@ -153,8 +158,9 @@ class Gallery(list[_Record]):
         return self[:]
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance` (if they have one), and one for each
-        attribute. An attribute that is named like one of the first is in a column such as `attribute_id`. Requires pandas.
+        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance`, `box` and `located` (if they have
+        them), and one for each attribute. An attribute that is named like one of the first is in a column such as
+        `attribute_id`. Requires pandas.
         """
         try:
             import pandas
@@ -163,6 +169,7 @@ class Gallery(list[_Record]):
 
         fields = ["id", "score"] if isinstance(self, Hits) else ["id"]
         fields += ["relevance"] if any(_relevance(record) for record in self) else []
+        fields += ["box", "located"] if any(_place(record) for record in self) else []
         names = {name: name for record in self for name in record.attributes}
         for name in fields:
             if name in names:
@@ -209,17 +216,30 @@ def _relevance(record: object) -> list[str]:
     return [f"relevance {record.relevance:.2f}"] if isinstance(record, Hit) and record.relevance is not None else []
 
 
+def _place(record: object) -> list[str]:
+    """The box of a hit for display; empty if it has none."""
+    if not (isinstance(record, Hit) and record.box):
+        return []
+    return [f"{'exactly' if record.located else 'around'} ({', '.join(f'{number:.2f}' for number in record.box)})"]
+
+
 def _line(record: Hit | Image) -> str:
     score = f"{record.score:.3f}  " if isinstance(record, Hit) else ""
     details = [f"{name}={value}" for name, value in record.attributes.items()]
-    return "  ".join([f"{score}{record.id}", *_relevance(record), *details])
+    return "  ".join([f"{score}{record.id}", *_relevance(record), *_place(record), *details])
 
 
 def _card(record: Hit | Image, thumbnail: bytes | None) -> str:
     title = html.escape(record.id)
-    style = "height:140px;max-width:260px;object-fit:contain"
+    box = record.box if isinstance(record, Hit) else None
+    # An outline needs an element that is just as large as the picture.
+    style = "display:block;max-height:140px;max-width:260px" if box else "height:140px;max-width:260px;object-fit:contain"
     source = base64.b64encode(thumbnail or b"").decode()
     picture = f'<img alt="{title}" style="{style}" src="data:image/jpeg;base64,{source}">' if thumbnail else ""
+    if picture and box:
+        place = ";".join(f"{side}:{share:.1%}" for side, share in box._asdict().items())
+        outline = f'<div style="position:absolute;{place};border-radius:3px;box-shadow:0 0 0 1px #fffc,0 0 0 2px #0005">'
+        picture = f'<div style="position:relative;width:fit-content">{picture}{outline}</div></div>'
     details = [f"{record.score:.3f}", *_relevance(record)] if isinstance(record, Hit) else []
     details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:4]]
     text = html.escape(" · ".join(details))
@@ -246,10 +266,14 @@ class Hits(Gallery[Hit]):
     """The models that were compared."""
     unseen_count: int = 0
     """Images that the search could not find, because the model has not seen them yet. For several, the highest number."""
+    without_regions_count: int = 0
+    """Images that the search could find only as a whole, because they have no regions yet."""
 
     def _notes(self) -> list[str]:
         unknown = [unknown_words_message(self.unknown_words)] if self.unknown_words else []
         unseen = [f"the model has not seen {self.unseen_count:,} of the images yet"] if self.unseen_count else []
+        if self.without_regions_count > self.unseen_count:
+            unseen.append(f"regions are still missing for {self.without_regions_count:,} of the images")
         return unknown + unseen + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
 
     @staticmethod
@@ -257,6 +281,7 @@ class Hits(Gallery[Hit]):
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
         hits.unknown_words = tuple(response.unknown_words)
         hits.models, hits.unseen_count = tuple(response.vectors), response.unseen_count
+        hits.without_regions_count = response.without_regions_count
         hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9
         return hits

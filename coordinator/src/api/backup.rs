@@ -9,15 +9,16 @@ use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FIRST_VECTOR, GroupId, NodeId};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_VECTORS};
+use omma_common::models::has_views;
 use omma_common::slot::SLOTS;
-use omma_common::vector;
+use omma_common::{boxes, regions, vector};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 use prost_types::Timestamp;
 
 use super::request_id::WriteId;
 use super::validate;
-use crate::cluster_map::map::dimension;
+use crate::cluster_map::map::{dimension, space_id};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::config::Limits;
 use crate::context::Context;
@@ -213,10 +214,19 @@ fn embeddings(path: &str, image: &pb::BackupImage, collection: &Collection) -> R
     let mut check = |field: String, vector: &pb::NamedVector, bytes: &[u8]| {
         let (values, dimension) =
             (vector::from_bytes(bytes).map_err(|e| ApiError::field(&field, e))?, dimension(vector));
-        let length = values.iter().map(|v| v * v).sum::<f32>().sqrt();
-        if values.len() != dimension || !((1.0 - LENGTH_TOLERANCE)..=(1.0 + LENGTH_TOLERANCE)).contains(&length) {
-            let problem =
-                format!("has {} numbers and length {length}; {dimension} of length 1 are needed", values.len());
+        let has_regions = vector.regions || has_views(space_id(vector));
+        let fits = |(has_whole, regions)| has_whole != vector.regions && (has_regions || regions == 0);
+        let is_valid = |(place, embedding): (Option<_>, &[f32])| {
+            let length = embedding.iter().map(|v| v * v).sum::<f32>().sqrt();
+            (length - 1.0).abs() <= LENGTH_TOLERANCE && place.is_none_or(|place| boxes::check(place).is_ok())
+        };
+        if !regions::layout(values.len(), dimension).is_some_and(fits)
+            || !regions::embeddings(&values, dimension).all(is_valid)
+        {
+            let problem = format!(
+                "has {} numbers; embeddings of {dimension} with length 1 are needed, and valid boxes",
+                values.len()
+            );
             return Err(ApiError::bad_field(Reason::InvalidEmbedding, field, problem));
         }
         let earlier = checked.insert(vector.id, Bytes::copy_from_slice(bytes));

@@ -26,7 +26,7 @@ pub(super) fn choose<'a>(
         parts.iter().all(|part| match part.target {
             Target::Text(_) => !vector.model.is_empty() && takes_words(vector),
             Target::Picture(_) => !vector.model.is_empty(),
-            Target::Embedding(_) | Target::ImageId(_) => true,
+            Target::Embedding(_) | Target::ImageId(_) => part.crop.is_none() || !vector.model.is_empty(),
         })
     };
     let (field, embedding) =
@@ -36,7 +36,7 @@ pub(super) fn choose<'a>(
             return Ok(vec![(collection.first_vector(&part.field)?, 1.0)]);
         }
         let default = collection.vector(&field, &collection.entry.default_vector)?;
-        let ready = collection.entry.vectors.iter().rev().filter(|vector| vector.state() == VectorState::Ready);
+        let ready = collection.entry.vectors.iter().rev().filter(|v| v.state() == VectorState::Ready && !v.regions);
         // If none can, the default's error says why.
         return Ok(vec![(std::iter::once(default).chain(ready).find(|v| can_encode(v)).unwrap_or(default), 1.0)]);
     }
@@ -66,7 +66,7 @@ fn weighted<'a>(
             let problem = format!("is {weight}; {} to {} are allowed", WEIGHTS.start(), WEIGHTS.end());
             return Err(ApiError::field(format!("{field}[{i}].weight"), problem));
         }
-        Ok((collection.vector(&name_field, name)?, weight))
+        Ok((collection.whole_vector(&name_field, name)?, weight))
     };
     named.iter().enumerate().map(check).collect()
 }
@@ -97,6 +97,7 @@ pub(super) fn join(mut queries: Vec<(EncodedQuery, f32)>) -> EncodedQuery {
         }
         whole.preferred = whole.preferred.or(query.preferred);
         whole.without = query.without;
+        whole.thumbnail = query.thumbnail;
         whole.timings = std::cmp::max_by_key(whole.timings, query.timings, |t| t.encode.map(|t| (t.seconds, t.nanos)));
     }
     EncodedQuery { scale: Some(scale).filter(|_| is_calibrated), ..whole }
@@ -126,7 +127,7 @@ mod tests {
             vector(4, "new", "c", VectorState::Filling),
         ];
         let named: Vec<_> = named.iter().map(|name| WeightedVector { name: (*name).into(), weight: None }).collect();
-        let parts = [QueryTerm { field: "query".into(), weight: 1.0, target }];
+        let parts = [QueryTerm { field: "query".into(), weight: 1.0, target, crop: None }];
         let chosen =
             choose("query", &collection, &named, &parts, |vector| vector.name != "pictures").map_err(|e| e.message)?;
         Ok(chosen.iter().map(|(vector, _)| vector.name.as_str()).collect::<Vec<_>>().join(" "))

@@ -1,6 +1,7 @@
 //! The public API: checks requests, asks the shard groups, and builds answers.
 
 mod aliases;
+mod any_node;
 mod backup;
 mod calls;
 mod cluster;
@@ -25,6 +26,7 @@ mod propose;
 mod put;
 mod request_id;
 mod search;
+mod second_look;
 mod status;
 mod table;
 mod target;

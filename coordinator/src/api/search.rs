@@ -4,15 +4,16 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
+use omma_proto::v1::weighted_target::Target;
 use prost::Message;
 
 use super::target::TargetResolver;
-use super::{filter, fusion, unknown_attributes, validate};
+use super::{filter, fusion, second_look, unknown_attributes, validate};
 use crate::access::Scope;
 use crate::cluster_map::Collection;
 use crate::context::Context;
@@ -24,6 +25,8 @@ use crate::scatter::relevance::lowest_score;
 
 /// Most queries of one batch that are encoded or fetched at once.
 const PREPARED_AT_ONCE: usize = 16;
+/// Most of them whose hits get a second look at once, for which their thumbnails are in memory.
+const LOOKS_AT_ONCE: usize = 2;
 
 pub(super) async fn search_one(
     context: Context,
@@ -95,8 +98,11 @@ async fn search(
             return Err(error);
         }
     }
-    let ready: Vec<_> = prepared.iter().flatten().cloned().collect();
+    let ready: Vec<_> = prepared.iter().flatten().map(second_look::widened).collect();
     let mut found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
+    let of_pictures = prepared.iter().flatten().zip(&mut found).filter(|(query, _)| !query.thumbnail.is_empty());
+    let looks: Vec<_> = of_pictures.map(|(query, answer)| Box::pin(second_look::take(reader, query, answer))).collect();
+    futures::stream::iter(looks).buffer_unordered(LOOKS_AT_ONCE).try_collect::<()>().await?;
     if found.iter().any(|response| response.hits.is_empty()) {
         Box::pin(explain_empty(reader, &ready, &mut found)).await;
     }
@@ -133,12 +139,16 @@ async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Res
         (true, None) => Some(pb::GroupBy { attribute: marks::GROUP.to_owned(), max_hits: 1 }),
         (false, by) => by,
     };
-    let parts = validate::target_parts(&path, query.target, limits)?;
-    let encoded = encode(reader, &path, &query.vectors, parts).await?;
+    let parts = validate::target_parts(&path, query.target, query.r#box, limits)?;
+    let has_box = parts.iter().any(|part| part.crop.is_some());
+    // Words find no more with regions, and their calibration is that of whole pictures.
+    let with_regions =
+        !query.without_regions && parts.iter().any(|part| part.weight > 0.0 && !matches!(part.target, Target::Text(_)));
+    let encoded = encode(reader, &path, &query.vectors, parts, with_regions).await?;
     let relevant = min_relevance
         .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
     let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
-    Ok(EncodedQuery { k, min_score, accuracy, by, filter, include_hidden: query.include_hidden, ..encoded })
+    Ok(EncodedQuery { k, min_score, accuracy, by, filter, has_box, include_hidden: query.include_hidden, ..encoded })
 }
 
 /// Finds the query's embedding for each of its vectors.
@@ -147,15 +157,18 @@ async fn encode(
     path: &str,
     named: &[pb::WeightedVector],
     parts: Vec<validate::QueryTerm>,
+    with_regions: bool,
 ) -> Result<EncodedQuery, ApiError> {
     let takes_words = |vector: &_| reader.context.cluster().traits(vector).is_none_or(|traits| traits.takes_words);
     let chosen = fusion::choose(path, reader.collection, named, &parts, takes_words)?;
     if let [(vector, _)] = chosen[..] {
-        return TargetResolver { reader, vector }.resolve(path, parts).await;
+        return TargetResolver { reader, vector, with_regions }.resolve(path, parts).await;
     }
     let resolve = |&(vector, weight)| {
         let parts = parts.clone();
-        async move { Ok::<_, ApiError>((TargetResolver { reader, vector }.resolve(path, parts).await?, weight)) }
+        async move {
+            Ok::<_, ApiError>((TargetResolver { reader, vector, with_regions }.resolve(path, parts).await?, weight))
+        }
     };
     let mut encoded = futures::future::join_all(chosen.iter().map(resolve).collect::<Vec<_>>()).await;
     // A model that knows none of the words is left out, like one that takes no words.

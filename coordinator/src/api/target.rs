@@ -3,32 +3,26 @@
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use futures::stream::FuturesUnordered;
-use futures::{StreamExt, TryFutureExt};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, not};
-use omma_common::ids::{FIRST_VECTOR, METADATA_GROUP};
+use omma_common::ids::FIRST_VECTOR;
 use omma_common::models::SENTENCES_ADVICE;
-use omma_common::retry::Backoff;
+use omma_common::regions::regions_of;
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
+use super::any_node;
 use super::get::stored_image;
 use super::mixture::{self, Term};
 use super::validate::{self, QueryTerm};
 use crate::cluster_map::map::{dimension, space_id};
-use crate::error::RetryAction;
 use crate::metrics::ENCODE_SECONDS;
 use crate::node_client::NodeRequest;
 use crate::router::GroupReader;
 use crate::scatter::merge::EncodedQuery;
-use crate::scatter::retry_budget::MAX_RETRY_TIME;
-
-/// After this time without an answer, another node is asked as well: the first may be frozen.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One part of a target, once it is encoded or fetched.
 struct Part {
@@ -41,6 +35,8 @@ struct Part {
 pub(super) struct TargetResolver<'a> {
     pub(super) reader: GroupReader<'a>,
     pub(super) vector: &'a pb::NamedVector,
+    /// The query is compared with the vector's regions, if it has any.
+    pub(super) with_regions: bool,
 }
 
 impl TargetResolver<'_> {
@@ -101,33 +97,49 @@ impl TargetResolver<'_> {
 
     fn with_embedding(&self, embedding: bytes::Bytes, query: EncodedQuery) -> EncodedQuery {
         let missing_score = query.scale.map_or(0.0, |scale| scale.unrelated);
-        let vectors = vec![node::VectorQuery { vector_id: self.vector.id, embedding, weight: 1.0, missing_score }];
+        let (vector_id, regions_id) = (self.vector.id, self.regions().map_or(0, |regions| regions.id));
+        let vectors = vec![node::VectorQuery { vector_id, embedding, weight: 1.0, missing_score, regions_id }];
         EncodedQuery { vectors, names: vec![self.vector.name.clone()], ..query }
     }
 
-    async fn part(&self, QueryTerm { field, target, .. }: QueryTerm) -> Result<Part, ApiError> {
+    fn regions(&self) -> Option<&pb::NamedVector> {
+        regions_of(self.vector, &self.reader.collection.entry.vectors).filter(|_| self.with_regions)
+    }
+
+    async fn part(&self, QueryTerm { field, target, crop, .. }: QueryTerm) -> Result<Part, ApiError> {
         match target {
             Target::Embedding(mut embedding) => {
                 validate::embedding(&field, &mut embedding.values, self.vector)?;
                 Ok(Part { subject: Subject::Embedding(vector::to_bytes(&embedding.values)), rest: Default::default() })
             }
             Target::ImageId(id) => {
-                let Part { subject, rest } = self.stored(&field, &id).await?;
+                let Part { subject, rest } = match crop {
+                    Some(_) => self.thumbnail(&field, &id, crop).await?,
+                    None => self.stored(&field, &id).await?,
+                };
                 Ok(Part { subject, rest: EncodedQuery { without: vec![id], ..rest } })
             }
             Target::Text(text) => {
                 let vector_space_id = space_id(self.vector).to_owned();
-                self.encode(&field, "text", node::EncodeTextRequest { text, vector_space_id }).await
+                self.encode(&field, "encode the text", node::EncodeTextRequest { text, vector_space_id }).await
             }
-            Target::Picture(picture) => self.picture(&field, picture).await,
+            Target::Picture(picture) => self.picture(&field, picture, crop).await,
         }
     }
 
-    async fn picture(&self, field: &str, picture: bytes::Bytes) -> Result<Part, ApiError> {
+    async fn picture(
+        &self,
+        field: &str,
+        picture: bytes::Bytes,
+        crop: Option<pb::BoundingBox>,
+    ) -> Result<Part, ApiError> {
         let (begun, client, vector_space_id) =
             (Instant::now(), self.reader.context.client.0, space_id(self.vector).to_owned());
-        let request = node::EncodePictureRequest { picture, vector_space_id, client, background: false };
-        let encoded = self.encode(field, "picture", request).await?;
+        // For a second look.
+        let thumbnail = crop.is_some() || self.regions().is_some();
+        let request =
+            node::EncodePictureRequest { picture, vector_space_id, client, crop, thumbnail, ..Default::default() };
+        let encoded = self.encode(field, "encode the picture", request).await?;
         ENCODE_SECONDS.observe_duration(begun.elapsed());
         Ok(encoded)
     }
@@ -143,67 +155,43 @@ impl TargetResolver<'_> {
                 rest: Default::default(),
             });
         }
+        self.thumbnail(field, id, None).await
+    }
+
+    /// The embedding of a stored image's thumbnail, or of a part of that.
+    async fn thumbnail(&self, field: &str, id: &str, crop: Option<pb::BoundingBox>) -> Result<Part, ApiError> {
         let thumbnail = stored_image(self.reader, id, true).await?.thumbnail;
-        if thumbnail.is_empty() || self.vector.model.is_empty() {
+        if thumbnail.is_empty() && crop.is_some() {
+            return Err(ApiError::field(field, "is an image without a thumbnail, which a box needs: send its picture"));
+        }
+        if crop.is_none() && (thumbnail.is_empty() || self.vector.model.is_empty()) {
             let problem = format!(
                 "is an image without the vector {:?}: search by another one, or put it again",
                 self.vector.name
             );
             return Err(ApiError::bad_field(Reason::VectorSpaceMismatch, field, problem));
         }
-        Box::pin(self.picture(field, thumbnail.into())).await
+        Box::pin(self.picture(field, thumbnail.into(), crop)).await
     }
 
-    /// Sends `request` to the least busy node, and to another one if that fails or is silent.
+    /// Lets any node encode the picture or text in `field`.
     async fn encode<R>(&self, field: &str, what: &str, request: R) -> Result<Part, ApiError>
     where
         R: NodeRequest<Response: Into<Part>>,
     {
-        let (cluster, dimension) = (self.reader.context.cluster(), dimension(self.vector));
-        let map = cluster.map().await?;
         validate::encodable(field, std::slice::from_ref(self.vector))?;
-        let begun = Instant::now();
-        let nodes = cluster.by_preference(&map, METADATA_GROUP);
-        let text = format!("no shard node is known that could encode the {what}");
-        let mut last = ApiError::new(Reason::NodeUnreachable, text);
-        let (mut untried, mut tries) = (nodes.iter(), FuturesUnordered::new());
-        let (mut backoff, mut until) = (Backoff::in_cluster(), None);
-        let encoded = loop {
-            // At the end of a connection's lifetime, all calls fail until its client has noticed that.
-            if untried.len() == 0 && tries.is_empty() && last.reason == Reason::NodeUnreachable {
-                let until = *until.get_or_insert_with(|| self.reader.context.deadline.within(MAX_RETRY_TIME));
-                if backoff.sleep(until).await {
-                    untried = nodes.iter();
-                }
+        let (begun, dimension) = (Instant::now(), dimension(self.vector));
+        let checked = |address: &str, answer: R::Response| match answer.into() {
+            Part { subject: Subject::Embedding(bytes), .. } if bytes.len() != dimension * 4 => {
+                let text = format!(
+                    "node {address} encodes to {} numbers; the vector's dimension is {dimension}",
+                    bytes.len() / 4
+                );
+                Err(ApiError::new(Reason::VectorSpaceMismatch, text))
             }
-            match untried.next() {
-                Some(node) => {
-                    let call = node.call(self.reader.context.deadline, request.clone());
-                    tries.push(call.map_ok(move |encoded| -> (_, Part) { (node, encoded.into()) }));
-                }
-                None if tries.is_empty() => break Err(last),
-                None => {}
-            }
-            let answer = match untried.len() {
-                // Each try ends by the deadline.
-                0 => tries.next().await,
-                // The node may be frozen: another one is called in parallel.
-                _ => tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await.unwrap_or_default(),
-            };
-            match answer {
-                Some(Ok((node, Part { subject: Subject::Embedding(bytes), .. }))) if bytes.len() != dimension * 4 => {
-                    let (address, numbers) = (&node.address, bytes.len() / 4);
-                    let text =
-                        format!("node {address} encodes to {numbers} numbers; the vector's dimension is {dimension}");
-                    last = ApiError::new(Reason::VectorSpaceMismatch, text);
-                }
-                Some(Ok((_, encoded))) => break Ok(encoded),
-                Some(Err(e)) if e.next == RetryAction::Stop && !concerns_the_node(e.error.reason) => break Err(e.error),
-                Some(Err(e)) => last = e.error,
-                None => {}
-            }
+            part => Ok(part),
         };
-        let mut encoded = encoded.map_err(|mut error| {
+        let mut encoded = any_node::ask(self.reader.context, what, request, checked).await.map_err(|mut error| {
             // The node only knows the last part of the field's path.
             error.fields.iter_mut().for_each(|(named, _)| field.clone_into(named));
             error
@@ -222,7 +210,10 @@ impl From<node::EncodePictureResponse> for Part {
             inference: micros(encoded.inference_micros),
             ..Default::default()
         };
-        Self { subject: Subject::Embedding(encoded.embedding), rest: EncodedQuery { timings, ..Default::default() } }
+        Self {
+            subject: Subject::Embedding(encoded.embedding),
+            rest: EncodedQuery { timings, thumbnail: encoded.thumbnail, ..Default::default() },
+        }
     }
 }
 
@@ -232,9 +223,4 @@ impl From<node::EncodeTextResponse> for Part {
         let subject = subject.unwrap_or(Subject::Embedding(Default::default()));
         Self { subject, rest: EncodedQuery { unknown_words, preferred, ..Default::default() } }
     }
-}
-
-/// Whether the error concerns the node, and not the picture or text.
-fn concerns_the_node(reason: Reason) -> bool {
-    matches!(reason, Reason::Overloaded | Reason::NoEncoder | Reason::VectorSpaceMismatch | Reason::Internal)
 }

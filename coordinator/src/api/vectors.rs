@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_VECTORS;
+use omma_common::models::whole_space;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
@@ -11,13 +12,16 @@ use omma_proto::v1 as pb;
 use super::collections::change;
 use super::propose::other_refusal;
 use super::request_id::identity;
-use super::validate;
+use super::validate::{self, Surroundings};
+use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
 
 /// The error for a client who wanted to change the vectors of `collection`.
 pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
     let (reason, problem) = match refusal {
-        MetadataRefusal::VectorNotFound => (Reason::VectorNotFound, "has no vector of this name"),
+        MetadataRefusal::VectorNotFound => {
+            (Reason::VectorNotFound, "has no vector of this name, or none that can be used so")
+        }
         MetadataRefusal::VectorExists => (
             Reason::VectorExists,
             "has a vector of this name or this model already, with other settings: `omma collection get` shows them",
@@ -44,11 +48,14 @@ pub(super) async fn of_new_collection(
     without_thumbnails: bool,
 ) -> Result<Vec<pb::NewVector>, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
+    let within = Surroundings { models: &map.models, knows_regions: map.knows_regions, vectors: &[] };
     if vectors.is_empty() {
         let no_model =
             || ApiError::new(Reason::NoEncoder, "the cluster has no model: give the collection a vector_space");
-        let vector_space = Some(vector_space.or_else(|| map.encoder_space.clone()).ok_or_else(no_model)?);
-        return Ok(vec![validate::new_vector("", pb::NewVector { vector_space, ..Default::default() }, &map.models)?]);
+        let own = map.encoder_space.as_ref();
+        let usual = own.map(|own| if map.knows_regions { whole_space(own) } else { own.clone() });
+        let vector_space = Some(vector_space.or(usual).ok_or_else(no_model)?);
+        return Ok(vec![validate::new_vector("", pb::NewVector { vector_space, ..Default::default() }, within)?]);
     }
     if vector_space.is_some() {
         return Err(ApiError::field("vector_space", "cannot be combined with vectors"));
@@ -57,9 +64,10 @@ pub(super) async fn of_new_collection(
     let mut checked: Vec<pb::NewVector> = Vec::new();
     for (i, new) in vectors.into_iter().enumerate() {
         let path = format!("vectors[{i}].");
-        let new = validate::new_vector(&path, new, &map.models)?;
+        let new = validate::new_vector(&path, new, Surroundings { vectors: &checked, ..within })?;
         check_can_follow(&path, &new, without_thumbnails)?;
-        if checked.iter().any(|other| other.name == new.name || (other.model == new.model && !new.model.is_empty())) {
+        let is_twin = |other: &pb::NewVector| other.vector_space == new.vector_space && other.regions == new.regions;
+        if checked.iter().any(|other| other.name == new.name || (is_twin(other) && !new.model.is_empty())) {
             return Err(ApiError::field(format!("vectors[{i}]"), "has the name or the model of an earlier one"));
         }
         checked.push(new);
@@ -76,13 +84,36 @@ fn check_can_follow(path: &str, new: &pb::NewVector, without_thumbnails: bool) -
     }
 }
 
+/// The vectors of a collection as they were added, the default first.
+fn default_first(collection: &pb::Collection) -> Vec<pb::NewVector> {
+    let mut vectors = collection.vectors.clone();
+    vectors.sort_by_key(|vector| vector.name != collection.default_vector);
+    let as_added = |pb::NamedVector { name, model, vector_space, background, regions, .. }| pb::NewVector {
+        name,
+        model,
+        vector_space,
+        background,
+        regions,
+    };
+    vectors.into_iter().map(as_added).collect()
+}
+
 pub(super) async fn add(context: Context, request: pb::AddVectorRequest) -> Result<pb::AddVectorResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::collection_name("collection", &name)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let new = request.vector.ok_or_else(|| ApiError::field("vector", "must be set"))?;
-    let new = validate::new_vector("vector.", new, &map.models)?;
+    let collection = map.collection(&name);
+    if new.regions && collection.is_none() {
+        return Err(unknown_collection(&name));
+    }
+    let vectors = &collection.map(|collection| default_first(&collection.entry)).unwrap_or_default();
+    let new = validate::new_vector(
+        "vector.",
+        new,
+        Surroundings { models: &map.models, knows_regions: map.knows_regions, vectors },
+    )?;
     check_can_follow("vector.", &new, map.collections.get(&name).is_some_and(|c| c.entry.without_thumbnails))?;
     let add = node::AddVector { collection: name.clone(), vector: Some(new), time: Some(SystemTime::now().into()) };
     let done = change(&context, &identity, &name, Command::AddVector(add)).await?;

@@ -95,7 +95,11 @@ impl ClusterCache {
 
     /// The traits of a vector's model; `None` if it has no model, or no node has loaded that yet.
     pub(crate) fn traits(&self, vector: &NamedVector) -> Option<ModelTraits> {
-        self.traits.lock().get(space_id(vector)).copied().filter(|_| !vector.model.is_empty())
+        self.traits
+            .lock()
+            .get(omma_common::models::own_space_id(space_id(vector)))
+            .copied()
+            .filter(|_| !vector.model.is_empty())
     }
 
     /// The map. Polls for it if there is none yet.

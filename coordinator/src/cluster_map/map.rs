@@ -32,6 +32,14 @@ impl Collection {
         })
     }
 
+    /// The same for a field that cannot name regions.
+    pub(crate) fn whole_vector(&self, field: &str, name: &str) -> Result<&NamedVector, ApiError> {
+        let problem = || format!("names {name:?}, which has only the regions of another vector: name that one");
+        Some(self.vector(field, name)?)
+            .filter(|vector| !vector.regions)
+            .ok_or_else(|| ApiError::field(field, problem()))
+    }
+
     /// The vector of the embedding in `field`, which names none.
     pub(crate) fn first_vector(&self, field: &str) -> Result<&NamedVector, ApiError> {
         self.entry.vectors.first().filter(|vector| vector.id == FIRST_VECTOR).ok_or_else(|| {
@@ -87,6 +95,8 @@ pub(crate) struct ClusterMap {
     /// The collection of each alias. No collection has the name of an alias.
     pub(crate) aliases: BTreeMap<String, String>,
     pub(crate) encoder_space: Option<VectorSpace>,
+    /// All nodes know regions and the vector spaces of whole pictures. During an upgrade, some may not.
+    pub(crate) knows_regions: bool,
     /// Ordered by name.
     pub(crate) models: Vec<Model>,
     /// Ordered by id.
@@ -172,6 +182,7 @@ impl ClusterMap {
             jobs: metadata.jobs,
             aliases: metadata.aliases.into_iter().map(|alias| (alias.name, alias.collection)).collect(),
             encoder_space: metadata.encoder_space.filter(|s| !s.id.is_empty()),
+            knows_regions: metadata.feature_level >= omma_common::limits::REGIONS_FEATURE_LEVEL,
             moves_paused: metadata.moves_paused,
             slot_moves: metadata.slot_moves,
             last_move_id: metadata.last_move_id,

@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
@@ -16,6 +16,7 @@ use prost::Message;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::boxes::JsonBox;
 use super::call::Call;
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
@@ -53,6 +54,9 @@ pub(super) struct NewImage {
     if_absent: bool,
     /// Answers with the copies of the picture that are stored already. Also a parameter beside a picture or a form.
     find_copies: bool,
+    /// Up to 16 things in the picture, which are its regions in place of a grid.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOXES>")]
+    boxes: Vec<JsonBox>,
 }
 
 /// Decodes a picture from base64; `path` is its field.
@@ -84,6 +88,7 @@ impl NewImage {
             embeddings,
             amend,
             find_copies,
+            boxes: self.boxes.into_iter().map(|given| given.0).collect(),
         })
     }
 }
@@ -115,7 +120,7 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
-        if ["if_match", "if_absent", "reencode", "amend"].contains(&name.as_str()) {
+        if ["if_match", "if_absent", "reencode", "amend", "boxes"].contains(&name.as_str()) {
             let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
             return Err(ApiError::field(name, advice));
         }

@@ -30,6 +30,7 @@ const SCRIPTS: &[(&str, &str)] = sources![
     "health.js",
     "crop.js",
     "thumbnails.js",
+    "spot.js",
     "query.js",
     "facets.js",
     "bar.js",
@@ -56,7 +57,8 @@ const OTHERS: &[(&str, &str)] = sources!["index.html", "style.css", "duplicates.
 
 /// Name and content of each served file.
 static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
-    let others = OTHERS.iter().map(|(name, source)| (*name, compact(source).into()));
+    let small = |name: &str, source: &str| if name.ends_with(".css") { compact_style(source) } else { compact(source) };
+    let others = OTHERS.iter().map(|(name, source)| (*name, small(name, source).into()));
     let shared = SCRIPTS.iter().map(|(name, _)| module(name)).collect::<Vec<_>>().join(", ");
     let app = format!("{}export {{ {shared} }};\n", joined(SCRIPTS));
     let view = joined(DUPLICATES);
@@ -102,6 +104,12 @@ fn compact(source: &str) -> String {
         if is_comment || line.is_empty() { String::new() } else { format!("{line}\n") }
     };
     source.lines().map(line).collect()
+}
+
+/// Also leaves out the spaces around a style sheet's punctuation. Its quoted texts must not have any such.
+fn compact_style(source: &str) -> String {
+    let spaced = ["; ", ": ", ", ", " {", "{ ", " }"];
+    spaced.iter().fold(compact(source), |style, sign| style.replace(*sign, sign.trim())).replace(";}", "}")
 }
 
 /// Everything is limited to this origin.
@@ -257,6 +265,7 @@ mod tests {
     fn only_comments_are_left_out() {
         let source = "// a\n/** b\n * c */\n  d('//e'); // f\n/* g */\n* { h }\n";
         assert_eq!(compact(source), "d('//e'); // f\n* { h }\n");
+        assert_eq!(compact_style("a :is(b, c) { d: 1 - 2; e: f; }"), "a :is(b,c){d:1 - 2;e:f}\n");
     }
 
     #[test]

@@ -7,6 +7,7 @@ use omma_proto::{json, v1 as pb};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 
+use super::boxes::JsonBox;
 use super::call::Call;
 use super::endpoint::{BodyKind, Endpoint, properties};
 use super::images::decoded;
@@ -28,6 +29,8 @@ struct JsonQuery {
     like: Option<String>,
     /// Words that describe the images.
     text: Option<String>,
+    /// Only this part of the picture, or of the stored image, is the query.
+    r#box: Option<JsonBox>,
     /// Up to 16 targets, which are added up by their weights.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_PARTS>")]
     parts: Vec<QueryTermJson>,
@@ -52,6 +55,8 @@ struct JsonQuery {
     distinct: bool,
     /// Also finds duplicates that were hidden.
     hidden: bool,
+    /// Compares only whole images, even if the collection has regions.
+    without_regions: bool,
     /// Returns the attributes of the hits.
     attributes: bool,
 }
@@ -98,6 +103,7 @@ struct QueryTermJson {
     embedding: Option<Vec<f32>>,
     like: Option<String>,
     text: Option<String>,
+    r#box: Option<JsonBox>,
     /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
     weight: Option<f32>,
 }
@@ -116,7 +122,7 @@ impl QueryTermJson {
             let problem = "is an alternative to picture, embedding and text: give only one of these four";
             return Err(ApiError::field(format!("{path}like"), problem));
         }
-        Ok(pb::WeightedTarget { target, weight: self.weight })
+        Ok(pb::WeightedTarget { target, weight: self.weight, r#box: self.r#box.map(|given| given.0) })
     }
 }
 
@@ -128,6 +134,8 @@ impl JsonQuery {
             embedding: self.embedding.or(other.embedding),
             like: self.like.or(other.like),
             text: self.text.or(other.text),
+            r#box: self.r#box.or(other.r#box),
+            without_regions: self.without_regions || other.without_regions,
             parts: self.parts,
             vectors: if self.vectors.is_empty() { other.vectors } else { self.vectors },
             k: if self.k == 0 { other.k } else { self.k },
@@ -146,7 +154,7 @@ impl JsonQuery {
     /// `path` is the query's field, followed by a dot.
     fn message(self, path: &str) -> Result<pb::Query, ApiError> {
         let Self { picture, embedding, like, text, .. } = self;
-        let whole = QueryTermJson { picture, embedding, like, text, weight: None }.message(path)?;
+        let whole = QueryTermJson { picture, embedding, like, text, ..Default::default() }.message(path)?;
         let target = match (whole.target, self.parts.is_empty()) {
             (target, true) => target.map(Target::from),
             (None, false) => {
@@ -173,6 +181,8 @@ impl JsonQuery {
             group_by,
             distinct: self.distinct,
             include_hidden: self.hidden,
+            r#box: self.r#box.map(|given| given.0),
+            without_regions: self.without_regions,
         })
     }
 }

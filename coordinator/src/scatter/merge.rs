@@ -39,6 +39,10 @@ pub(crate) struct EncodedQuery {
     /// The limit of hits per value of an attribute.
     pub(crate) by: Option<GroupBy>,
     pub(crate) include_hidden: bool,
+    /// That of its only picture, if its hits may get a second look; else empty.
+    pub(crate) thumbnail: bytes::Bytes,
+    /// It is a part of a picture.
+    pub(crate) has_box: bool,
 }
 
 impl EncodedQuery {
@@ -140,7 +144,7 @@ impl<'a> Merge<'a> {
     pub(crate) fn into_responses(self, searching: Duration) -> Vec<SearchResponse> {
         let coverage = coverage(self.asked, &self.failures);
         let responses = self.queries.into_iter().map(|(query, best)| {
-            let hit = |GroupHit { id, score, attributes }| {
+            let hit = |GroupHit { id, score, attributes, r#box }| {
                 let mut attributes = if self.options.include_attributes { attributes } else { BTreeMap::new() };
                 omma_common::duplicates::marks::split(&mut attributes);
                 let file_attributes = omma_common::file_attributes::split(&mut attributes);
@@ -150,6 +154,8 @@ impl<'a> Merge<'a> {
                     relevance: query.scale.map(|scale| relevance(scale, score)),
                     attributes,
                     file_attributes,
+                    r#box,
+                    located: false,
                 }
             };
             let hits = best.into_sorted().into_iter().map(hit).collect();
@@ -161,15 +167,17 @@ impl<'a> Merge<'a> {
                 ..query.timings
             };
             let (coverage, unknown_words) = (Some(coverage.clone()), query.unknown_words.clone());
-            let unseen = query.vectors.iter().filter_map(|vector| self.unseen.get(&vector.vector_id)).max();
-            let (vectors, unseen_count) = (query.names.clone(), unseen.copied().unwrap_or(0));
+            let unseen = |id: fn(&VectorQuery) -> VectorId| {
+                query.vectors.iter().filter_map(|vector| self.unseen.get(&id(vector)).copied()).max().unwrap_or(0)
+            };
             SearchResponse {
                 hits,
                 coverage,
                 timings: Some(timings),
                 unknown_words,
-                vectors,
-                unseen_count,
+                vectors: query.names.clone(),
+                unseen_count: unseen(|vector| vector.vector_id),
+                without_regions_count: unseen(|vector| vector.regions_id),
                 ..Default::default()
             }
         });

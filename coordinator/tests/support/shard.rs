@@ -94,6 +94,7 @@ impl ShardService for FakeNode {
                     id: id.clone(),
                     score: v.iter().zip(&query).map(|(a, b)| a * b).sum(),
                     attributes: if request.include_attributes { attributes.clone() } else { BTreeMap::new() },
+                    r#box: None,
                 })
                 .collect();
             hits.sort_by(|a, b| b.score.total_cmp(&a.score).then(a.id.cmp(&b.id)));
@@ -139,6 +140,13 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
+    async fn locate_picture(
+        &self,
+        _: Request<node::LocatePictureRequest>,
+    ) -> Result<Response<node::LocatePictureResponse>, Status> {
+        Ok(Response::new(node::LocatePictureResponse::default()))
+    }
+
     async fn find_copies(
         &self,
         _: Request<node::FindCopiesRequest>,
@@ -165,6 +173,7 @@ impl ShardService for FakeNode {
             decode_micros: 5,
             queue_micros: 6,
             inference_micros: 7,
+            ..Default::default()
         }))
     }
 

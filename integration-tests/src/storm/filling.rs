@@ -1,4 +1,4 @@
-//! A storm while jobs run. One model follows the writes in the background, another is added and dropped again and again, a job
+//! A storm while jobs run. Regions and one model follow the writes in the background, another is added and dropped again and again, a job
 //! deletes by filter, and slots move. Meanwhile clients replace and delete pictures.
 //!
 //! In the end, every image must have the vectors of its current picture. A second collection, which has had all models from the
@@ -77,7 +77,9 @@ impl World {
         }
         let pictures = (0..PICTURES as u64).map(|n| pictures::jpeg(&pictures::draw(n, 64, 48), 80));
         let pictures = pictures.collect::<Result<Vec<_>>>()?;
-        let vectors = MODELS.map(|model| NewVector { model: model.to_owned(), ..NewVector::default() }).to_vec();
+        let regions = NewVector { regions: true, background: true, ..NewVector::default() };
+        let mut vectors = MODELS.map(|model| NewVector { model: model.to_owned(), ..NewVector::default() }).to_vec();
+        vectors.push(NewVector { background: false, ..regions.clone() });
         client
             .collections()
             .create_collection(CreateCollectionRequest { name: REFERENCE.into(), vectors, ..Default::default() })
@@ -95,6 +97,7 @@ impl World {
         for first in (0..IMAGES + DOOMED).step_by(100) {
             client.store(COLLECTION, (first..first + 100).map(image).collect(), PATIENCE).await?;
         }
+        omma.add_vector(COLLECTION, regions).await?;
         client.add_model(COLLECTION, MODELS[2], true).await?;
         Ok(Self { seed, clients, pictures, has_ended: AtomicBool::new(false) })
     }
@@ -198,6 +201,32 @@ impl World {
             }
         }
         ensure!(images.len() == expected.len(), "{} images of {} are left", images.len(), expected.len());
+        let (references, stored) = (regions(cluster, REFERENCE).await?, regions(cluster, COLLECTION).await?);
+        for (id, picture) in expected {
+            let (own, right) = (stored.get(id).context("no regions")?, &references[&picture.to_string()]);
+            let are_right = own.len() == right.len() && own.iter().zip(right).all(|(a, b)| (a - b).abs() < 1e-3);
+            ensure!(are_right, "{id} has stale regions");
+        }
         Ok(())
     }
+}
+
+/// The numbers of each image's regions, which only a backup shows.
+async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f32>>> {
+    let (mut backups, mut all) =
+        (backup_service_client::BackupServiceClient::new(cluster.client()?.link()), BTreeMap::new());
+    let begun = backups.begin_backup(BeginBackupRequest { collection: name.into(), ..Default::default() }).await?;
+    for GroupBackup { backup_token, .. } in begun.into_inner().group_backups {
+        let mut next = Some(ReadBackupRequest { collection: name.into(), backup_token, page_token: String::new() });
+        while let Some(request) = next {
+            let ReadBackupResponse { images, next_page_token: page_token } =
+                backups.read_backup(request.clone()).await?.into_inner();
+            for image in images {
+                let found = image.embeddings.iter().find(|embedding| embedding.vector.ends_with("-regions"));
+                all.insert(image.id, omma_common::vector::from_bytes(&found.context("no regions")?.values)?);
+            }
+            next = (!page_token.is_empty()).then_some(ReadBackupRequest { page_token, ..request });
+        }
+    }
+    Ok(all)
 }

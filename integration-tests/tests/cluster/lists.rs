@@ -166,6 +166,7 @@ async fn several_parts(client: &Client, ids: &[String]) -> Result<()> {
     let part = |id: &String, weight| WeightedTarget {
         target: Some(weighted_target::Target::ImageId(id.clone())),
         weight: Some(weight),
+        r#box: None,
     };
     let parts = vec![part(&ids[0], 1.0), part(&ids[1], -0.5)];
     let mixture = Some(Target::Mixture(Mixture { parts }));

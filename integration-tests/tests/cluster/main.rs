@@ -38,6 +38,7 @@ mod picture_puts;
 mod placement;
 mod raft_log;
 mod real_models;
+mod regions;
 mod relevance;
 mod renewal;
 mod repeated_writes;

@@ -39,7 +39,7 @@ fn stored(cluster: &Cluster, node: usize, folder: &str) -> Result<Vec<PathBuf>> 
 /// The node's embedding of a picture.
 async fn encode(cluster: &Cluster, node: usize, model: &Model, background: bool) -> Result<bytes::Bytes> {
     let (picture, vector_space_id) = (png(&draw(1, 64, 48))?, model.vector_space.clone().context("no space")?.id);
-    let request = EncodePictureRequest { picture, vector_space_id, background, client: 0 };
+    let request = EncodePictureRequest { picture, vector_space_id, background, ..Default::default() };
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     Ok(client.encode_picture(request).await?.into_inner().embedding)
 }

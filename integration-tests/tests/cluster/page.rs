@@ -1,5 +1,6 @@
 //! Tests the web page in a real browser.
 
+mod boxes;
 mod duplicates;
 pub(crate) mod models;
 
@@ -55,6 +56,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     accessibility::check(&mut browser, "the cluster").await?;
     thousand_pictures::check(&mut browser, port, omma).await?;
     duplicates::check(&mut browser, port).await?;
+    boxes::check(&mut browser, port).await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
 }

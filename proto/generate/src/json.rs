@@ -95,6 +95,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
+        "located" | "without_regions_count" => Some("crate::json::is_default"),
         "copies" if message == "PutResult" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,

@@ -1392,6 +1392,9 @@ pub struct StoredVector {
     /// Part of its embeddings in the digest of the collection.
     #[prost(bytes = "bytes", tag = "4")]
     pub digest: ::prost::bytes::Bytes,
+    /// Size of its embeddings beyond one for each image.
+    #[prost(uint64, tag = "5")]
+    pub region_bytes: u64,
 }
 impl ::prost::Name for StoredVector {
     const NAME: &'static str = "StoredVector";
@@ -1821,7 +1824,7 @@ impl ::prost::Name for SnapshotRecord {
 pub struct KeyedEmbedding {
     #[prost(uint64, tag = "1")]
     pub key: u64,
-    /// Packed little-endian f32, of unit length.
+    /// See omma.v1.BackupEmbedding.values.
     #[prost(bytes = "bytes", tag = "2")]
     pub values: ::prost::bytes::Bytes,
 }
@@ -1997,7 +2000,7 @@ impl ::prost::Name for PutRecords {
 pub struct PutRecord {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// By the ids of their vectors: packed little-endian f32, of unit length. Those of dropped vectors are ignored.
+    /// By the ids of their vectors: see omma.v1.BackupEmbedding.values. Those of dropped vectors are ignored.
     #[prost(btree_map = "uint32, bytes", tag = "2")]
     pub embeddings: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     #[prost(btree_map = "string, message", tag = "3")]
@@ -5500,6 +5503,9 @@ pub struct VectorQuery {
     /// What counts as the score of an image that lacks this vector but has another one of the query.
     #[prost(float, tag = "4")]
     pub missing_score: f32,
+    /// The vector with its regions, which are compared too; 0: none.
+    #[prost(uint32, tag = "5")]
+    pub regions_id: u32,
 }
 impl ::prost::Name for VectorQuery {
     const NAME: &'static str = "VectorQuery";
@@ -5611,6 +5617,9 @@ pub struct GroupHit {
         ::prost::alloc::string::String,
         super::super::v1::AttributeValue,
     >,
+    /// See omma.v1.Hit.box.
+    #[prost(message, optional, tag = "4")]
+    pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
 }
 impl ::prost::Name for GroupHit {
     const NAME: &'static str = "GroupHit";
@@ -5620,6 +5629,42 @@ impl ::prost::Name for GroupHit {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.GroupHit".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocatePictureRequest {
+    /// The thumbnail of what is looked for.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub part: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub thumbnails: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(fixed64, tag = "3")]
+    pub client: u64,
+}
+impl ::prost::Name for LocatePictureRequest {
+    const NAME: &'static str = "LocatePictureRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.LocatePictureRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.LocatePictureRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LocatePictureResponse {
+    /// Where it is, by the positions of the thumbnails that have it.
+    #[prost(btree_map = "uint32, message", tag = "1")]
+    pub boxes: ::prost::alloc::collections::BTreeMap<u32, super::super::v1::BoundingBox>,
+}
+impl ::prost::Name for LocatePictureResponse {
+    const NAME: &'static str = "LocatePictureResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.LocatePictureResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.LocatePictureResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5665,7 +5710,7 @@ impl ::prost::Name for FindCopiesResponse {
         "/omma.internal.v1.FindCopiesResponse".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncodePictureRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub picture: ::prost::bytes::Bytes,
@@ -5677,6 +5722,17 @@ pub struct EncodePictureRequest {
     /// For a job: the picture only gets processor time that requests leave.
     #[prost(bool, tag = "4")]
     pub background: bool,
+    #[prost(enumeration = "PictureParts", tag = "5")]
+    pub parts: i32,
+    /// For REGIONS: see omma.v1.NewImage.boxes.
+    #[prost(message, repeated, tag = "6")]
+    pub boxes: ::prost::alloc::vec::Vec<super::super::v1::BoundingBox>,
+    /// For a query: see omma.v1.Query.box.
+    #[prost(message, optional, tag = "7")]
+    pub crop: ::core::option::Option<super::super::v1::BoundingBox>,
+    /// For a query: also return a thumbnail.
+    #[prost(bool, tag = "8")]
+    pub thumbnail: bool,
 }
 impl ::prost::Name for EncodePictureRequest {
     const NAME: &'static str = "EncodePictureRequest";
@@ -5690,7 +5746,7 @@ impl ::prost::Name for EncodePictureRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncodePictureResponse {
-    /// Packed little-endian f32, of unit length.
+    /// See omma.v1.BackupEmbedding.values.
     #[prost(bytes = "bytes", tag = "1")]
     pub embedding: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "2")]
@@ -5699,6 +5755,8 @@ pub struct EncodePictureResponse {
     pub queue_micros: u64,
     #[prost(uint64, tag = "4")]
     pub inference_micros: u64,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub thumbnail: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for EncodePictureResponse {
     const NAME: &'static str = "EncodePictureResponse";
@@ -6188,6 +6246,39 @@ impl ::prost::Name for DigestMark {
         "/omma.internal.v1.DigestMark".into()
     }
 }
+/// Which parts of a picture get embeddings of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PictureParts {
+    /// None, as for a query.
+    Unspecified = 0,
+    /// The views of a long picture, if the vector space has them.
+    Views = 1,
+    /// Its regions, without the whole.
+    Regions = 2,
+}
+impl PictureParts {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PICTURE_PARTS_UNSPECIFIED",
+            Self::Views => "PICTURE_PARTS_VIEWS",
+            Self::Regions => "PICTURE_PARTS_REGIONS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PICTURE_PARTS_UNSPECIFIED" => Some(Self::Unspecified),
+            "PICTURE_PARTS_VIEWS" => Some(Self::Views),
+            "PICTURE_PARTS_REGIONS" => Some(Self::Regions),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 pub mod shard_service_client {
     #![allow(
@@ -6404,6 +6495,33 @@ pub mod shard_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "FindCopies"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Looks for a picture in thumbnails. Any node can answer.
+        pub async fn locate_picture(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LocatePictureRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LocatePictureResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/LocatePicture",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "LocatePicture"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Turns a picture into an embedding.
@@ -6803,6 +6921,14 @@ pub mod shard_service_server {
             tonic::Response<super::FindCopiesResponse>,
             tonic::Status,
         >;
+        /// Looks for a picture in thumbnails. Any node can answer.
+        async fn locate_picture(
+            &self,
+            request: tonic::Request<super::LocatePictureRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LocatePictureResponse>,
+            tonic::Status,
+        >;
         /// Turns a picture into an embedding.
         async fn encode_picture(
             &self,
@@ -7195,6 +7321,51 @@ pub mod shard_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FindCopiesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/LocatePicture" => {
+                    #[allow(non_camel_case_types)]
+                    struct LocatePictureSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::LocatePictureRequest>
+                    for LocatePictureSvc<T> {
+                        type Response = super::LocatePictureResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LocatePictureRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::locate_picture(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LocatePictureSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_proto::v1::Relation;
+use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Clock, Failure, Sandbox, Task};
 use tokio::sync::oneshot;
 
 use crate::error::{late, no_thread, overloaded};
 use crate::os;
 use crate::pipeline::fair_queue::{FairQueue, Flow};
-use child::{Compare, Request};
+use child::{Compare, Look, Request};
 
 /// Most calls that wait. A client that has none among them is still admitted.
 const MAX_WAITING: usize = 256;
@@ -46,6 +46,7 @@ type Answer = Result<Vec<Option<Comparison>>, ApiError>;
 struct Call {
     thumbnail: Bytes,
     candidates: Vec<Candidate>,
+    look: Look,
     deadline: Deadline,
     answer: oneshot::Sender<Answer>,
 }
@@ -79,11 +80,38 @@ impl Comparer {
         client: u64,
         deadline: Deadline,
     ) -> Answer {
+        self.call(thumbnail, candidates, Look::Compare, client, deadline).await
+    }
+
+    /// Where the thumbnail `part` lies in each of the `thumbnails`. `None`: nowhere, or one cannot be read.
+    ///
+    /// # Errors
+    /// As [`Comparer::compare`].
+    pub async fn locate(
+        &self,
+        part: Bytes,
+        thumbnails: Vec<Bytes>,
+        client: u64,
+        deadline: Deadline,
+    ) -> Result<Vec<Option<BoundingBox>>, ApiError> {
+        let candidates = thumbnails.into_iter().map(|thumbnail| Candidate { thumbnail, is_first: false }).collect();
+        let found = self.call(part, candidates, Look::Locate, client, deadline).await?;
+        Ok(found.into_iter().map(|found| found?.relation.r#box).collect())
+    }
+
+    async fn call(
+        &self,
+        thumbnail: Bytes,
+        candidates: Vec<Candidate>,
+        look: Look,
+        client: u64,
+        deadline: Deadline,
+    ) -> Answer {
         let (flow, (answer, answered)) = (Flow { client, urgent: false }, oneshot::channel());
         if !self.0.has_room(flow, MAX_WAITING) {
             return Err(overloaded());
         }
-        self.0.push(flow, Call { thumbnail, candidates, deadline, answer });
+        self.0.push(flow, Call { thumbnail, candidates, look, deadline, answer });
         let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the node is stopping")))
     }
@@ -111,7 +139,7 @@ fn serve(queue: &FairQueue<Call>, in_background: bool) {
 
 fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
     static FAILURES: LogLimit = LogLimit::new();
-    let (request, file) = Request::new(&call.thumbnail, &call.candidates);
+    let (request, file) = Request::new(&call.thumbnail, &call.candidates, call.look);
     let task = Task {
         request: &request,
         file: &file,

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use omma_decode::{Decode, Picture};
 use omma_resize::Resizer;
 
+use super::Framing;
 use super::model::{Model, ModelSource};
 
 /// A small limit, so that the fuzzer tries many pictures per second.
@@ -24,10 +25,14 @@ pub fn picture(bytes: &[u8]) {
     let Some(picture) = decode(bytes, u32::MAX) else { return };
     let pixels = &picture.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
-    let seen = model.preprocessing.pixels(&picture, &mut Resizer::new()).unwrap_or_else(|problem| {
-        panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
-    });
-    assert!(model.preprocessing.normalise(&seen).iter().all(|x| x.is_finite()));
+    let views = Framing::Views.views(&model.preprocessing, pixels.dimensions());
+    // The last one touches the far edges.
+    for view in views.first().into_iter().chain(views.last()) {
+        let seen = model.preprocessing.pixels(&picture, *view, &mut Resizer::new()).unwrap_or_else(|problem| {
+            panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
+        });
+        assert!(model.preprocessing.normalise(&seen).iter().all(|x| x.is_finite()));
+    }
 }
 
 /// Decodes a JPEG at full and at reduced size, for which the decoders differ. If both succeed, the sizes must match.

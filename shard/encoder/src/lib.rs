@@ -16,7 +16,8 @@ use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS};
-use omma_common::telemetry;
+use omma_common::{boxes, telemetry};
+use omma_proto::v1::BoundingBox;
 use tracing::Instrument;
 
 mod comparer;
@@ -41,6 +42,7 @@ pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
+pub use picture::framing::Framing;
 pub use pipeline::budget::max_picture_memory;
 pub use pipeline::fair_queue::Flow;
 pub use pipeline::{Encoded, EncoderCounters};
@@ -50,9 +52,9 @@ pub use transformer::{Precision, check_architecture};
 use inference::runtime::{self, Runtime};
 use model::Model;
 use model::footprint::Footprint;
-use picture::decoder::Decoder;
+use picture::decoder::{Decoder, Options};
 use pipeline::budget::Budget;
-use pipeline::{Pipeline, Purpose};
+use pipeline::{Order, Pipeline, Purpose};
 
 /// Configuration of an encoder.
 #[derive(Debug, Clone)]
@@ -207,9 +209,27 @@ impl Encoder {
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<Encoded, ApiError> {
+        self.encode_part(picture, None, models, flow, deadline, thumbnail).await
+    }
+
+    /// As [`Encoder::encode`], with only the part `crop` of the picture, which has passed [`boxes::check`].
+    ///
+    /// # Errors
+    /// As [`Encoder::encode`].
+    pub async fn encode_part(
+        &self,
+        picture: Bytes,
+        crop: Option<BoundingBox>,
+        models: &[LoadedModel],
+        flow: Flow,
+        deadline: Deadline,
+        thumbnail: bool,
+    ) -> Result<Encoded, ApiError> {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = picture.len()));
-        let models = models.iter().map(|model| Arc::clone(&model.0.for_requests.queue)).collect();
-        self.0.requests.encode(picture, models, flow, deadline, thumbnail).instrument(span).await
+        let (models, framings) =
+            models.iter().map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone())).unzip();
+        let order = Order { framings, options: Options { crop: crop.map(boxes::to_array), thumbnail } };
+        self.0.requests.encode(picture, models, flow, deadline, order).instrument(span).await
     }
 
     /// Embeds `picture` for a job, at the lowest priority. Jobs have threads, a queue and sessions of
@@ -224,7 +244,8 @@ impl Encoder {
         deadline: Deadline,
     ) -> Result<Vec<f32>, ApiError> {
         let models = vec![Arc::clone(&model.0.for_jobs.queue)];
-        Ok(self.0.jobs.encode(picture, models, Flow::COMMON, deadline, false).await?.embeddings.concat())
+        let order = Order { framings: vec![model.1.clone()], options: Options::default() };
+        Ok(self.0.jobs.encode(picture, models, Flow::COMMON, deadline, order).await?.embeddings.concat())
     }
 }
 

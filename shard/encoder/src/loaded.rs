@@ -12,7 +12,7 @@ use crate::model::{Model, OnnxGraph};
 use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::{Infer, Pipeline};
 use crate::text::{self, TextEncoder};
-use crate::{Calibration, Device, EncoderConfig, EncoderCounters, TextEmbedding, cores, os};
+use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, TextEmbedding, cores, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const CUDA_BATCH: usize = 32;
@@ -25,7 +25,7 @@ const CORES_PER_TRANSFORMER: usize = 8;
 pub struct EncoderInfo {
     /// The model's name.
     pub model: String,
-    /// Identifier of the vector space: a digest of model, preprocessing, readout of the output, and dimension.
+    /// Identifier of its own vector space: a digest of model, preprocessing, readout of the output, and dimension.
     pub space_id: String,
     /// Dimension of the embeddings.
     pub dimension: u32,
@@ -45,7 +45,7 @@ pub struct EncoderInfo {
 /// A model that an [`Encoder`](crate::Encoder) has loaded. Clones share it; its sessions, threads and memory go with the last
 /// one.
 #[derive(Clone)]
-pub struct LoadedModel(pub(crate) Arc<Loaded>);
+pub struct LoadedModel(pub(crate) Arc<Loaded>, pub(crate) Framing);
 
 pub(crate) struct Loaded {
     info: EncoderInfo,
@@ -118,7 +118,13 @@ impl LoadedModel {
         let model = Arc::new(model);
         let lazy = |_| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
         let for_jobs = Workers::start(jobs, setup, (0..workers).map(lazy).collect())?;
-        Ok(Self(Arc::new(Loaded { info, model, for_requests, for_jobs, texts })))
+        Ok(Self(Arc::new(Loaded { info, model, for_requests, for_jobs, texts }), Framing::Published))
+    }
+
+    /// The same model, which sees pictures in another way. At first it sees them as its publisher has meant.
+    #[must_use]
+    pub fn framed(&self, framing: Framing) -> Self {
+        Self(Arc::clone(&self.0), framing)
     }
 
     /// Describes the model.

@@ -2,6 +2,7 @@
 //! that runs in the sandbox of a `decoder`.
 
 pub(crate) mod decoder;
+pub(crate) mod framing;
 pub(crate) mod named_colours;
 pub(crate) mod preprocess;
 mod single_colour;

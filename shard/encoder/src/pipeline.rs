@@ -1,5 +1,5 @@
 //! The encoding pipeline: one pool of threads decodes pictures, and each model has threads that run it on batches across
-//! requests. A picture goes through its models one after the other.
+//! requests. A picture goes through its models one after the other, once for each of its views.
 //!
 //! Each picture holds a permit until it is answered, and permits for its bytes until it is decoded. Permits are taken
 //! without waiting: if none is free, the newest picture of the longest flow is refused, or the new one if no flow is
@@ -27,6 +27,7 @@ use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::TracePoint;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
+pub(crate) use self::picture::Order;
 use self::picture::{Ticket, Undecoded};
 use self::work::{Shared, spawn};
 use super::EncoderConfig;
@@ -62,7 +63,7 @@ pub(super) enum Purpose {
 /// An encoded picture.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Encoded {
-    /// For each model, in their order: an embedding of unit length, in the model's dimension.
+    /// For each model, in their order: embeddings of unit length, laid out as in [`omma_common::regions`].
     pub embeddings: Vec<Vec<f32>>,
     /// A small JPEG of the picture; empty unless requested.
     pub thumbnail: Bytes,
@@ -153,9 +154,9 @@ impl Pipeline {
         models: Vec<Arc<ModelQueue>>,
         caller: Flow,
         deadline: Deadline,
-        thumbnail: bool,
+        order: Order,
     ) -> Result<Encoded, ApiError> {
-        let encoded = self.encode_uncounted(picture, models, caller, deadline, thumbnail).await;
+        let encoded = self.encode_uncounted(picture, models, caller, deadline, order).await;
         match encoded.as_ref().map_err(|error| error.reason) {
             Ok(_) => PICTURES_OK.inc(),
             // The caller counts refused pictures.
@@ -175,7 +176,7 @@ impl Pipeline {
         models: Vec<Arc<ModelQueue>>,
         caller: Flow,
         deadline: Deadline,
-        thumbnail: bool,
+        order: Order,
     ) -> Result<Encoded, ApiError> {
         let flow = caller.in_lane(models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)));
         let limit = self.shared.config.max_picture_bytes;
@@ -197,7 +198,7 @@ impl Pipeline {
         let bytes = self.acquire(&self.waiting_bytes, permits, flow)?;
         let (answer, answered) = oneshot::channel();
         let ticket =
-            Ticket { caller, flow, models, answer, deadline, thumbnail, trace: TracePoint::here(), _permit: permit };
+            Ticket { caller, flow, models, answer, deadline, order, trace: TracePoint::here(), _permit: permit };
         let undecoded = Undecoded { picture, ticket, queued_at: Instant::now(), _bytes: bytes };
         self.shared.to_decode.push(flow, undecoded);
         let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;

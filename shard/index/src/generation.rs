@@ -1,6 +1,6 @@
 //! The rows of an index and the graph over them. A rebuild makes a new generation and replaces the old one.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use omma_common::topk::rank;
 use parking_lot::Mutex;
@@ -19,13 +19,18 @@ const BATCH: usize = 64;
 /// A search of the graph passes through removed rows. Each costs about as much as comparing this many rows in order.
 const ROWS_PER_REJECTED: usize = 40;
 
+/// A search first expects this many rows of each key among the best, if keys have several.
+const LIKELY_ROWS_PER_KEY: usize = 3;
+
 /// Sizes of a search.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SearchSize {
     /// Number of candidates to keep (HNSW's ef).
     pub(super) ef: usize,
-    /// Number of them to return.
+    /// Number of keys to return.
     pub(super) wanted: usize,
+    /// Least number of rows to keep, among which these keys should be.
+    pub(super) rows: usize,
 }
 
 /// Embeddings, and a graph of those before [`Graph::indexed_rows`]. Searches scan the others.
@@ -138,13 +143,22 @@ impl IndexGeneration {
         Ok(missed.len())
     }
 
-    /// Returns the nearest live rows, best first; only those in `allowed`, if it is given.
+    /// Returns the nearest live keys, best first; only those in `allowed`, if it is given.
     pub(super) fn search(
         &self,
         embedding: &[f32],
         size: SearchSize,
         allowed: Option<&dyn AllowList>,
     ) -> Vec<Candidate> {
+        let most = self.rows.view().most_per_key;
+        let with = |per_key: usize| {
+            self.search_once(embedding, SearchSize { rows: size.wanted.saturating_mul(per_key), ..size }, allowed)
+        };
+        let found = with(most.min(LIKELY_ROWS_PER_KEY));
+        if found.len() < size.wanted && most > LIKELY_ROWS_PER_KEY { with(most) } else { found }
+    }
+
+    fn search_once(&self, embedding: &[f32], size: SearchSize, allowed: Option<&dyn AllowList>) -> Vec<Candidate> {
         // Read before the view, so that no row is missed between the graph and the scan.
         let indexed = self.graph.indexed_rows();
         let (view, query) = (self.rows.view(), Query::new(embedding));
@@ -162,7 +176,8 @@ impl IndexGeneration {
             found.extend(search.scan(scanned));
             return search.candidates(found);
         };
-        if let SearchMethod::Graph { max_rejected } = search_method(allowed.len(), indexed, size.ef)
+        if let SearchMethod::Graph { max_rejected } =
+            search_method(self.rows.rows_of_keys(allowed.len()), indexed, size.ef)
             && let Some(mut found) = search.search_graph(max_rejected)
         {
             found.extend(search.scan(indexed..view.len()));
@@ -179,6 +194,7 @@ impl IndexGeneration {
     pub(super) fn scan_new_rows(&self, embedding: &[f32], from: usize, size: SearchSize) -> (Vec<Candidate>, usize) {
         let (view, query) = (self.rows.view(), Query::new(embedding));
         let lives = |row: usize| !view.is_removed(row);
+        let size = SearchSize { rows: size.wanted.saturating_mul(view.most_per_key), ..size };
         let search = Search { generation: self, view: &view, query: &query, size, accept: Some(&lives) };
         (search.candidates(search.scan(from..view.len())), view.len())
     }
@@ -210,7 +226,7 @@ impl Search<'_> {
     /// Searches the graph; `None` if the search gave up after `max_rejected` rows that it may not return.
     fn search_graph(&self, max_rejected: usize) -> Option<Vec<usize>> {
         let Self { view, query, accept, .. } = *self;
-        let (graph, ef) = (&self.generation.graph, self.size.ef.max(self.size.wanted));
+        let (graph, ef) = (&self.generation.graph, self.size.ef.max(self.size.rows));
         let copies = graph.copies.read();
         if copies.is_empty() {
             let found = graph.search(&BeamSearch { view, query, ef, accept, max_rejected })?;
@@ -225,7 +241,7 @@ impl Search<'_> {
         let any = |row: usize| all(row).any(|row| accepted(&row));
         let found = graph.search(&BeamSearch { view, query, ef, accept: Some(&any), max_rejected })?;
         // There may be thousands of duplicates.
-        let some = |row| all(row).filter(accepted).take(self.size.wanted);
+        let some = |row| all(row).filter(accepted).take(self.size.rows);
         Some(found.into_rows().flat_map(some).collect())
     }
 
@@ -253,12 +269,12 @@ impl Search<'_> {
         /// Candidates for each wanted row.
         const OVERSAMPLING: usize = 4;
         // A scan misses nothing. The spare candidates only make up for scores that were rounded to high bytes.
-        let capacity = self.size.ef.min(OVERSAMPLING * self.size.wanted).max(self.size.wanted);
+        let capacity = self.size.ef.min(OVERSAMPLING * self.size.rows).max(self.size.rows);
         let (mut best, mut chunk) = (BestRows::new(capacity), Vec::with_capacity(CHUNK.min(allowed.len())));
         let mut finder = self.view.finder();
         allowed.for_each(&mut |number, key| {
             chunk.extend(finder.find(number, key));
-            if chunk.len() == CHUNK {
+            if chunk.len() >= CHUNK {
                 self.compare(&chunk, &mut best);
                 chunk.clear();
             }
@@ -291,10 +307,10 @@ impl Search<'_> {
     }
 
     fn best(&self) -> BestRows {
-        BestRows::new(self.size.ef.max(self.size.wanted))
+        BestRows::new(self.size.ef.max(self.size.rows))
     }
 
-    /// Removes duplicates, and ranks `rows` by their full stored precision.
+    /// Ranks `rows` by their full stored precision, and keeps the best one of each key.
     fn candidates(&self, mut rows: Vec<usize>) -> Vec<Candidate> {
         let Self { view, query, .. } = *self;
         rows.sort_unstable();
@@ -305,7 +321,9 @@ impl Search<'_> {
         let mut scored: Vec<Scored> = rows.iter().map(|row| Scored::new(*row, query.score(&view.row(*row)))).collect();
         scored.sort_unstable_by(|a, b| b.cmp(a));
         // Some may have been removed during the search.
+        let mut keys = HashSet::new();
         let living = scored.into_iter().filter(|scored| !view.is_removed(scored.row()));
+        let living = living.filter(|scored| view.most_per_key == 1 || keys.insert(view.key(scored.row())));
         let candidate = |scored: Scored| {
             let error = query.error(&view.row(scored.row()));
             Candidate { key: view.key(scored.row()), score: scored.score(), error }

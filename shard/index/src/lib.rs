@@ -3,7 +3,7 @@
 //! A [`LiveIndex`] keeps all embeddings in contiguous memory. An HNSW graph covers most of them; searches scan the rest, which
 //! still waits for the graph. The index knows keys and unit vectors only: no stores, records or Raft.
 //!
-//! Keys ascend in the order in which records are written, and never repeat. 0 is not a key; it means "none yet".
+//! Keys ascend in the order in which records are written, and never repeat. A key may have several vectors. 0 is not a key; it means "none yet".
 
 #![deny(unsafe_code)]
 

@@ -4,6 +4,7 @@
 //! enter the graph, older rows lose links to them: rows that lost a link are entry points of searches until other links
 //! lead to them.
 
+use std::collections::HashSet;
 use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,7 +32,7 @@ const RECHECK_GROWTH: usize = 2;
 pub struct Export {
     /// For [`LiveIndex::restore`] under the same configuration. Not checksummed: the caller does that.
     pub bytes: Vec<u8>,
-    /// The greatest key in it. It has every live key up to this one.
+    /// The greatest key in it. It has every live key up to this one, and perhaps not all vectors of this one.
     pub watermark: u64,
     /// Number of vectors in it, including removed ones.
     pub count: usize,
@@ -96,7 +97,7 @@ impl LiveIndex {
         Ok(Self::with_generation(config, generation, 0))
     }
 
-    /// Restores an [`Export`]. The caller removes the keys that were removed since, and inserts those above its watermark.
+    /// Restores an [`Export`]. The caller removes the keys that were removed since, and inserts those from its watermark on.
     pub fn restore(config: IndexConfig, export: impl Read) -> Result<Self, IndexError> {
         let (generation, last_pass_rows) = checkpoint::read(export, &config)?;
         Ok(Self::with_generation(config, generation, last_pass_rows))
@@ -124,17 +125,26 @@ impl LiveIndex {
     /// Inserts a vector; a known key stays as it is. Keys must ascend. Does not wait for the graph. An invalid vector is logged and
     /// left out; the API rejects such vectors before they get here.
     pub fn insert(&self, key: u64, embedding: impl AsRef<[f32]>) {
-        if let Err(why) = validate(embedding.as_ref(), self.config.dimension) {
-            return tracing::error!(key, %why, "an embedding was left out of the index");
-        }
-        // The lock keeps a rebuild from replacing the generation before it has this row.
+        self.insert_all(key, [embedding.as_ref()]);
+    }
+
+    /// As [`LiveIndex::insert`], with several vectors for one key: searches return it once, with the best score. The greatest
+    /// key may have only its first vectors, as in an [`Export`], and then gets the others.
+    pub fn insert_all<'a>(&self, key: u64, embeddings: impl IntoIterator<Item = &'a [f32]>) {
+        // The lock keeps a rebuild from replacing the generation before it has these rows.
         let generation = self.generation.read();
-        if !generation.rows.push(key, embedding.as_ref()) && generation.rows.view().find(key).is_none() {
-            tracing::error!(key, "an embedding was left out of the index, which already has later ones");
+        let view = generation.rows.view();
+        let is_new = view.len().checked_sub(1).is_none_or(|last| view.key(last) < key);
+        for embedding in embeddings.into_iter().skip(if is_new { 0 } else { view.find(key).len() }) {
+            if let Err(why) = validate(embedding, self.config.dimension) {
+                tracing::error!(key, %why, "an embedding was left out of the index");
+            } else if !generation.rows.push(key, embedding) {
+                tracing::error!(key, "an embedding was left out of the index, which already has later ones");
+            }
         }
     }
 
-    /// Removes a vector; unknown keys are ignored. Does not wait for the graph.
+    /// Removes the vectors of a key; unknown keys are ignored. Does not wait for the graph.
     pub fn remove(&self, key: u64) {
         self.removals.fetch_add(1, Ordering::AcqRel);
         self.generation.read().rows.remove(key);
@@ -155,7 +165,8 @@ impl LiveIndex {
         }
         activity::note_search();
         let ef = self.config.effective_ef(corpus_share, accuracy);
-        let size = SearchSize { ef, wanted: k.saturating_add(self.config.quantization.extra_candidates(k, ef)) };
+        let wanted = k.saturating_add(self.config.quantization.extra_candidates(k, ef));
+        let size = SearchSize { ef, wanted, rows: wanted };
         let generation = self.current();
         let mut seen = generation.rows.view().len();
         let mut removals = self.removals.load(Ordering::Acquire);
@@ -169,7 +180,8 @@ impl LiveIndex {
             let (newest, all) = generation.scan_new_rows(query, seen, size);
             found.extend(newest);
             found.sort_by(|a, b| rank(a.score, &a.key, b.score, &b.key));
-            found.dedup_by_key(|hit| hit.key);
+            let mut keys = HashSet::new();
+            found.retain(|hit| keys.insert(hit.key));
             found.truncate(size.wanted);
             seen = all;
         }
@@ -275,7 +287,7 @@ impl LiveIndex {
     /// Whether this key was removed but still takes memory, also in exports.
     pub fn is_removed(&self, key: u64) -> bool {
         let view = self.current().rows.view();
-        view.find(key).is_some_and(|row| view.is_removed(row))
+        view.find(key).any(|row| view.is_removed(row))
     }
 
     /// Number of vectors that wait for the graph.

@@ -1,5 +1,7 @@
 //! The embeddings of an index. Rows are appended and never move, so that searches read them without locks.
 
+mod find;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -112,23 +114,26 @@ fn locate(row: usize) -> (usize, usize) {
     (segment, row - ((1 << segment) - 1) * FIRST_SEGMENT_ROWS)
 }
 
-/// All rows, numbered in the order of insertion. Their keys ascend.
+/// All rows, numbered in the order of insertion. Their keys ascend; several rows in succession may have the same one.
 pub(super) struct Rows {
     layout: Layout,
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
     /// Number of written rows.
     len: AtomicUsize,
     removed: AtomicUsize,
+    /// Number of different keys, and the most rows of one.
+    keys: AtomicUsize,
+    most_per_key: AtomicUsize,
     writer: Mutex<()>,
 }
 
 impl Rows {
     pub(super) fn new(layout: Layout) -> Self {
-        let (len, removed) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        Self { layout, segments: RwLock::default(), len, removed, writer: Mutex::new(()) }
+        let [len, removed, keys, most_per_key] = [0, 0, 0, 1].map(AtomicUsize::new);
+        Self { layout, segments: RwLock::default(), len, removed, keys, most_per_key, writer: Mutex::new(()) }
     }
 
-    /// Appends an embedding of the right dimension. Returns `false` if its key is not greater than the last one.
+    /// Appends an embedding of the right dimension. Returns `false` if its key is less than the last one.
     pub(super) fn push(&self, key: u64, embedding: &[f32]) -> bool {
         let (mut high, mut low) = (vec![0; self.layout.dimension], vec![0; self.layout.dimension]);
         let scales = encode(embedding, &mut high, &mut low);
@@ -141,9 +146,13 @@ impl Rows {
         let (view, Layout { dimension, .. }) = (self.view(), self.layout);
         let lengths = (row.high.len(), row.low.map(<[i8]>::len));
         assert_eq!(lengths, (dimension, self.layout.low.then_some(dimension)), "a row of another layout");
-        if view.last_key().is_some_and(|last| last >= key) {
+        if view.last_key().is_some_and(|last| last > key) {
             return false;
         }
+        match (0..view.len).rev().take_while(|row| view.key(*row) == key).count() {
+            0 => self.keys.fetch_add(1, Ordering::Relaxed),
+            earlier => self.most_per_key.fetch_max(earlier + 1, Ordering::Relaxed),
+        };
         let (number, at) = locate(view.len);
         if at == 0 {
             // Allocated before the lock, as it may take long and searches wait for the lock.
@@ -166,14 +175,19 @@ impl Rows {
         true
     }
 
-    /// Marks the row of `key` as removed. Unknown keys are ignored.
+    /// Marks the rows of `key` as removed. Unknown keys are ignored.
     pub(super) fn remove(&self, key: u64) {
         let view = self.view();
-        let Some(row) = view.find(key) else { return };
-        let (segment, at) = view.locate(row);
-        if segment.removed[at / 64].fetch_or(1 << (at % 64), Ordering::AcqRel) & (1 << (at % 64)) == 0 {
-            self.removed.fetch_add(1, Ordering::AcqRel);
+        for (segment, at) in view.find(key).map(|row| view.locate(row)) {
+            if segment.removed[at / 64].fetch_or(1 << (at % 64), Ordering::AcqRel) & (1 << (at % 64)) == 0 {
+                self.removed.fetch_add(1, Ordering::AcqRel);
+            }
         }
+    }
+
+    /// The number of rows that so many keys have on average.
+    pub(super) fn rows_of_keys(&self, keys: usize) -> usize {
+        keys.saturating_mul(self.len.load(Ordering::Relaxed)) / self.keys.load(Ordering::Relaxed).max(1)
     }
 
     /// Number of removed rows.
@@ -185,7 +199,8 @@ impl Rows {
     pub(super) fn view(&self) -> View {
         // Read the length first: its segments exist by then.
         let len = self.len.load(Ordering::Acquire);
-        View { layout: self.layout, segments: self.segments.read().clone(), len }
+        let most_per_key = self.most_per_key.load(Ordering::Relaxed);
+        View { layout: self.layout, segments: self.segments.read().clone(), len, most_per_key }
     }
 }
 
@@ -195,6 +210,8 @@ pub(super) struct View {
     layout: Layout,
     segments: Arc<Vec<Arc<Segment>>>,
     len: usize,
+    /// No key has more rows.
+    pub(super) most_per_key: usize,
 }
 
 impl View {
@@ -282,28 +299,6 @@ impl View {
         self.len.checked_sub(1).map(|last| self.key(last))
     }
 
-    /// The row of a key.
-    pub(super) fn find(&self, key: u64) -> Option<usize> {
-        self.find_from(&mut 0, key)
-    }
-
-    /// Finds the rows of many keys, which should ascend.
-    pub(super) fn finder(&self) -> Finder<'_> {
-        Finder { view: self, row: 0, number: 0 }
-    }
-
-    /// The row of a key, by galloping search: fast if it is not far after `from`. Sets `from` to the row, or to where it would be.
-    fn find_from(&self, from: &mut usize, key: u64) -> Option<usize> {
-        let is_behind = |row: usize| row < self.len && self.key(row) <= key;
-        let (mut first, mut step) = (if is_behind(*from) { *from } else { 0 }, 1);
-        while is_behind(first + step) {
-            first += step;
-            step *= 2;
-        }
-        *from = partition(first, (first + step).min(self.len), |row| self.key(row) < key);
-        (*from < self.len && self.key(*from) == key).then_some(*from)
-    }
-
     #[inline]
     pub(super) fn is_removed(&self, row: usize) -> bool {
         let (segment, at) = self.locate(row);
@@ -339,41 +334,6 @@ impl View {
         }
         let new = new.into_iter().chain(std::iter::repeat(0));
         links.iter().zip(new).for_each(|(link, row)| link.store(row, Ordering::Relaxed));
-    }
-}
-
-/// [`slice::partition_point`] for the numbers `from..to`.
-fn partition(from: usize, to: usize, is_before: impl Fn(usize) -> bool) -> usize {
-    let (mut from, mut to) = (from, to);
-    while from < to {
-        let middle = from + (to - from) / 2;
-        if is_before(middle) {
-            from = middle + 1;
-        } else {
-            to = middle;
-        }
-    }
-    from
-}
-
-/// See [`View::finder`].
-pub(super) struct Finder<'a> {
-    view: &'a View,
-    /// Row and position of the last key.
-    row: usize,
-    number: usize,
-}
-
-impl Finder<'_> {
-    /// The row of a key. Tries first the row that is as far from the last one as their positions (`number`) are apart.
-    pub(super) fn find(&mut self, number: usize, key: u64) -> Option<usize> {
-        let before = std::mem::replace(&mut self.number, number);
-        let likely = self.row.wrapping_add(number).wrapping_sub(before);
-        if likely < self.view.len && self.view.key(likely) == key {
-            self.row = likely;
-            return Some(likely);
-        }
-        self.view.find_from(&mut self.row, key)
     }
 }
 

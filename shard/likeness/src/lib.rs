@@ -3,6 +3,9 @@
 //! [`compare`] first finds how one picture lies on the other (`align`): by a glance at miniatures, and by local
 //! features where that leaves doubt. Then it compares what lies on top of each other (`pixels`), and looks at what
 //! sticks out (`frames`). People delete copies, so every doubt ends as [`Kind::AnotherShot`].
+//!
+//! [`locate()`] finds a picture inside another, even where it is too small there to have features: it correlates a
+//! miniature at all places and sizes, fits the best few, and accepts one only if its gradients and colours agree.
 
 #![forbid(unsafe_code)]
 
@@ -12,6 +15,7 @@ mod frames;
 mod judge;
 mod least_squares;
 mod likeness;
+mod locate;
 mod picture;
 mod pixels;
 mod plane;
@@ -20,6 +24,7 @@ mod tests;
 
 use judge::Judgement;
 pub use likeness::{Difference, Kind, Likeness};
+pub use locate::locate;
 pub use picture::Picture;
 
 /// Matched features that are worth a look at the pixels; chance seldom gives as many.

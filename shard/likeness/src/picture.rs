@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use crate::affine::Point;
 use crate::align::{self, Feature, MINIATURE};
+use crate::locate::Pyramid;
 use crate::plane::Plane;
 
 /// Larger pictures are reduced to the usual thumbnail's short and long side, which bounds the cost of all that follows.
@@ -18,7 +19,7 @@ const BLANK_RANGE: u8 = 4;
 /// Every so many-th pixel is counted to find the ground; a prime, so that they form no columns.
 const GROUND_STEP: usize = 13;
 
-/// What comparisons need of one thumbnail: grey pixels, coarse colour and, once they were needed, local features.
+/// What comparisons need of one thumbnail: grey pixels, coarse colour and, once needed, features and a pyramid.
 #[derive(Debug)]
 pub struct Picture {
     pub(crate) grey: Plane<u8>,
@@ -28,6 +29,7 @@ pub struct Picture {
     pub(crate) miniature: Plane,
     is_blank: bool,
     features: OnceLock<Vec<Feature>>,
+    pyramid: OnceLock<Pyramid>,
 }
 
 impl Picture {
@@ -49,11 +51,22 @@ impl Picture {
         let miniature = grey.resized(MINIATURE, MINIATURE);
         let grey = grey.map(|level| (level + 0.5) as u8);
         let (low, high) = grey.values.iter().fold((u8::MAX, 0), |(low, high), &v| (low.min(v), high.max(v)));
-        Some(Self { grey, colour, miniature, is_blank: high - low <= BLANK_RANGE, features: OnceLock::new() })
+        Some(Self {
+            grey,
+            colour,
+            miniature,
+            is_blank: high - low <= BLANK_RANGE,
+            features: OnceLock::new(),
+            pyramid: OnceLock::new(),
+        })
     }
 
     pub(crate) fn features(&self) -> &[Feature] {
         self.features.get_or_init(|| align::features(&self.grey.map(f32::from)))
+    }
+
+    pub(crate) fn pyramid(&self) -> &Pyramid {
+        self.pyramid.get_or_init(|| Pyramid::new(self.grey.map(f32::from)))
     }
 
     pub(crate) fn size(&self) -> Point {

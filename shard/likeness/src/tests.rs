@@ -1,7 +1,8 @@
-//! [`compare`] on drawn pictures.
+//! [`compare`] and [`crate::locate()`] on drawn pictures.
 
 mod canvas;
 mod copies;
+mod inside;
 mod look_alikes;
 mod odd;
 

@@ -28,7 +28,7 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     ("omma.internal.v1.ShardService", ALL, &["GetImages", "ListGroup", "CountGroup", "SearchGroup", "FindCopies"]),
     ("omma.internal.v1.ShardService", ALL, &["EncodePicture", "EncodeText", "GetNodeStatus", "GetDigests"]),
     ("omma.internal.v1.ShardService", ALL, &["BeginGroupBackup", "ReadGroupBackup", "ImportRecords"]),
-    ("omma.internal.v1.ShardService", ALL, &["StoreModelFile", "PrepareModel"]),
+    ("omma.internal.v1.ShardService", ALL, &["LocatePicture", "StoreModelFile", "PrepareModel"]),
     ("omma.internal.v1.ShardService", NODES, &["ReadModelFile"]),
     ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
     ("grpc.reflection.v1.ServerReflection", ALL, &["ServerReflectionInfo"]),

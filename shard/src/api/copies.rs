@@ -1,14 +1,17 @@
-//! Finds the copies of a query's picture, of images of any collection, and of the pictures of a put.
+//! Finds the copies of a query's picture, of images of any collection, and of the pictures of a put. Also locates
+//! a query's picture in its hits.
 
 use omma_common::deadline::Deadline;
 use omma_common::file_attributes;
 use omma_common::vector::to_bytes;
 use omma_encoder::Flow;
-use omma_proto::internal::v1::{FindCopiesRequest, FindCopiesResponse, PutRecord};
+use omma_proto::internal::v1::{
+    FindCopiesRequest, FindCopiesResponse, LocatePictureRequest, LocatePictureResponse, PutRecord,
+};
 use omma_proto::v1::{CopiesOfImage, FoundCopy};
 
 use super::encode::count_refusal;
-use super::records::{RecordBuilder, space_id};
+use super::records::{RecordBuilder, dimension, space_id};
 use super::{ApiResult, ShardApi};
 use crate::node::duplicates::{Finder, Subject};
 use crate::node::remote::Purpose;
@@ -32,6 +35,18 @@ impl ShardApi {
         let found = finder.copies(subjects).await?.into_iter().zip(ids.into_iter().chain([String::new()]));
         Ok(FindCopiesResponse { found: found.map(|(copies, id)| CopiesOfImage { id, copies }).collect() })
     }
+
+    pub(super) async fn locate(
+        &self,
+        request: LocatePictureRequest,
+        deadline: Deadline,
+    ) -> ApiResult<LocatePictureResponse> {
+        let LocatePictureRequest { part, thumbnails, client } = request;
+        let found = self.node.comparer.locate(part, thumbnails, client, deadline).await?;
+        Ok(LocatePictureResponse {
+            boxes: (0..).zip(found).filter_map(|(position, at)| Some((position, at?))).collect(),
+        })
+    }
 }
 
 impl RecordBuilder<'_> {
@@ -48,7 +63,9 @@ impl RecordBuilder<'_> {
         let finder = Finder::new(self.node, self.header.clone(), purpose, self.deadline)?;
         let subject = |(record, asks): (&ApiResult<PutRecord>, &bool)| match record {
             Ok(record) if *asks => {
-                let embedding = record.embeddings.get(&finder.vector().id).cloned().unwrap_or_default();
+                let mut embedding = record.embeddings.get(&finder.vector().id).cloned().unwrap_or_default();
+                // The views of a long picture follow.
+                embedding.truncate(dimension(finder.vector()) * size_of::<f32>());
                 let file = file_attributes::split(&mut record.attributes.clone());
                 Subject::new(&record.id, &record.content_digest, embedding, record.thumbnail.clone(), &file)
             }

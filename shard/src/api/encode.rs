@@ -2,8 +2,8 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::vector;
-use omma_encoder::{Flow, LoadedModel, TextEmbedding};
+use omma_common::{boxes, vector};
+use omma_encoder::{Flow, TextEmbedding};
 use omma_proto::internal::v1::encode_text_response::Subject;
 use omma_proto::internal::v1::*;
 
@@ -19,16 +19,22 @@ impl Node {
         request: EncodePictureRequest,
         deadline: Deadline,
     ) -> ApiResult<EncodePictureResponse> {
-        let (encoder, model) = (&self.encoder, loaded_model(self, &request.vector_space_id)?);
-        if request.background {
-            let embedding = encoder.encode_in_background(request.picture, &model, deadline).await?;
+        for given in request.boxes.iter().chain(&request.crop) {
+            boxes::check(*given).map_err(|problem| ApiError::field("box", problem))?;
+        }
+        let model = self.models.for_parts(&request.vector_space_id, request.parts(), &request.boxes);
+        let (encoder, model) = (&self.encoder, model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?);
+        let EncodePictureRequest { picture, client, background, crop, thumbnail, .. } = request;
+        if background {
+            let embedding = encoder.encode_in_background(picture, &model, deadline).await?;
             return Ok(EncodePictureResponse { embedding: vector::to_bytes(&embedding), ..Default::default() });
         }
-        let flow = Flow { client: request.client, urgent: true };
+        let (models, flow) = ([model], Flow { client, urgent: true });
         let encoded =
-            encoder.encode(request.picture, &[model], flow, deadline, false).await.inspect_err(count_refusal)?;
+            encoder.encode_part(picture, crop, &models, flow, deadline, thumbnail).await.inspect_err(count_refusal)?;
         Ok(EncodePictureResponse {
             embedding: vector::to_bytes(&encoded.embeddings.concat()),
+            thumbnail: encoded.thumbnail,
             decode_micros: encoded.decode.as_micros() as u64,
             queue_micros: encoded.queue.as_micros() as u64,
             inference_micros: encoded.inference.as_micros() as u64,
@@ -51,7 +57,8 @@ impl ShardApi {
         request: EncodeTextRequest,
         deadline: Deadline,
     ) -> ApiResult<EncodeTextResponse> {
-        let model = loaded_model(&self.node, &request.vector_space_id)?;
+        let space_id = &request.vector_space_id;
+        let model = self.node.models.get(space_id).ok_or_else(|| not_loaded(&self.node, space_id))?;
         let TextEmbedding { embedding, unknown, colours } = model.embed_text(&request.text, deadline).await?;
         let preferred = colours::filter(&colours);
         let subject = match embedding {
@@ -62,9 +69,9 @@ impl ShardApi {
     }
 }
 
-/// The model of a vector space, or why this node does not have it.
-pub(super) fn loaded_model(node: &Node, space_id: &str) -> ApiResult<LoadedModel> {
-    node.models.get(space_id).ok_or_else(|| match node.model_mismatch() {
+/// Why this node does not have the model of a vector space.
+fn not_loaded(node: &Node, space_id: &str) -> ApiError {
+    match node.model_mismatch() {
         Some(problem) => ApiError::new(Reason::VectorSpaceMismatch, problem),
         None => {
             let message = format!(
@@ -73,7 +80,7 @@ pub(super) fn loaded_model(node: &Node, space_id: &str) -> ApiResult<LoadedModel
             );
             ApiError::new(Reason::ModelNotReady, message)
         }
-    })
+    }
 }
 
 /// Counts a picture that the encoder refused because it is overloaded.

@@ -138,6 +138,7 @@ shard_service! {
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
     find_copies(FindCopiesRequest) -> FindCopiesResponse = copies;
+    locate_picture(LocatePictureRequest) -> LocatePictureResponse = locate;
     encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_one_picture;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
     list_group(ListGroupRequest) -> ListGroupResponse = list;

@@ -6,20 +6,21 @@ use bytes::Bytes;
 use futures::StreamExt;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::file_attributes::{join, retain_kept};
+use omma_common::file_attributes::{boxes as boxes_of, join, of_boxes, retain_kept};
 use omma_common::ids::{FIRST_VECTOR, VectorId};
 use omma_common::retry::Backoff;
 use omma_common::vector::{normalise, to_bytes};
 use omma_encoder::{Encoded, Flow, LoadedModel};
 use omma_proto::internal::v1::{EncodePictureRequest, GroupRequestHeader, PutRecord};
 use omma_proto::v1::new_image::Content;
-use omma_proto::v1::{Embedding, NamedVector, NewImage};
+use omma_proto::v1::{BoundingBox, Embedding, NamedVector, NewImage};
 use tonic::Code;
 
 use super::encode::count_refusal;
 use super::{ApiResult, errors};
 use crate::images::colours::{self, add_colours};
 use crate::images::{ImageState, StoredPicture};
+use crate::node::encoders::{parts, request_for};
 use crate::node::{Node, blocking};
 
 /// Most pictures of one request that wait for the encoder at once. The limit leaves room for other requests.
@@ -55,8 +56,19 @@ impl RecordBuilder<'_> {
 
     async fn record(&self, position: usize, image: NewImage) -> ApiResult<PutRecord> {
         let NewImage {
-            id, content, attributes, file_attributes, reencode, if_match, if_absent, embeddings, amend, ..
+            id,
+            content,
+            attributes,
+            mut file_attributes,
+            reencode,
+            if_match,
+            if_absent,
+            embeddings,
+            amend,
+            boxes,
+            ..
         } = image;
+        file_attributes.extend(of_boxes(&boxes));
         let expected_etag = (if_absent || !if_match.is_empty()).then_some(if_match);
         let named = embeddings.into_iter().map(|(name, embedding)| self.sent(|vector| vector.name == name, embedding));
         let embeddings = named.collect::<ApiResult<BTreeMap<_, _>>>()?;
@@ -74,7 +86,7 @@ impl RecordBuilder<'_> {
                 record.embeddings.extend([self.sent(|vector| vector.id == FIRST_VECTOR, embedding)?])
             }
             Some(Content::Picture(picture)) => {
-                let stored = self.picture(position, &record.id, picture, reencode).await?;
+                let stored = self.picture(position, &record.id, picture, reencode, boxes_of(&file_attributes)).await?;
                 add_colours(&mut record.attributes, stored.colours);
                 let mut of_file = stored.file_attributes;
                 of_file.extend(file_attributes);
@@ -98,14 +110,20 @@ impl RecordBuilder<'_> {
             .iter()
             .find(is_meant)
             .ok_or_else(|| invalid("is for a vector that was dropped".into()))?;
-        let dimension = vector.vector_space.as_ref().map_or(0, |space| space.dimension as usize);
-        normalise(&mut embedding.values, dimension).map_err(|e| invalid(e.to_string()))?;
+        normalise(&mut embedding.values, dimension(vector)).map_err(|e| invalid(e.to_string()))?;
         Ok((vector.id, to_bytes(&embedding.values)))
     }
 
     /// What the record stores of a picture. A picture that is already stored only passes through the models whose vectors it
-    /// lacks, unless it is to be encoded again.
-    async fn picture(&self, position: usize, id: &str, picture: Bytes, reencode: bool) -> ApiResult<StoredPicture> {
+    /// lacks, unless it is to be encoded again. `boxes` replace those that it has, unless there are none.
+    async fn picture(
+        &self,
+        position: usize,
+        id: &str,
+        picture: Bytes,
+        reencode: bool,
+        boxes: Vec<BoundingBox>,
+    ) -> ApiResult<StoredPicture> {
         let (state, uid, id, bytes) = (self.state.clone(), self.header.collection_uid, id.to_owned(), picture.clone());
         let (content_digest, stored) = blocking(move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&bytes).as_bytes());
@@ -115,13 +133,19 @@ impl RecordBuilder<'_> {
         let (stored, vectors) = (stored?, || self.header.vectors.iter().filter(|vector| !vector.model.is_empty()));
         let is_new = stored.is_none();
         let mut found = stored.unwrap_or(StoredPicture { content_digest, ..StoredPicture::default() });
+        let stored_boxes = boxes_of(&found.file_attributes);
+        let (has_new_boxes, boxes) =
+            if boxes.is_empty() { (false, stored_boxes) } else { (boxes != stored_boxes, boxes) };
+        // Applying the command would keep the old regions, so these cannot be left to a job.
+        let is_outdated = |vector: &NamedVector| vector.regions && has_new_boxes && !is_new;
         // Supplied embeddings are no part of what was sent. Applying the command keeps them.
         found.embeddings.retain(|id, _| vectors().any(|vector| vector.id == *id));
         // A job can only follow from a thumbnail.
         let can_follow = if is_new { !self.header.without_thumbnails } else { !found.thumbnail.is_empty() };
-        let lacking = vectors().filter(|v| !(found.embeddings.contains_key(&v.id) || v.background && can_follow));
-        let (here, elsewhere): (Vec<_>, Vec<_>) =
-            lacking.map(|v| (v, self.node.models.get(space_id(v)))).partition(|(_, model)| model.is_some());
+        let lacking = vectors()
+            .filter(|v| is_outdated(v) || !(found.embeddings.contains_key(&v.id) || v.background && can_follow));
+        let with_model = |vector| (vector, self.node.models.for_parts(space_id(vector), parts(vector), &boxes));
+        let (here, elsewhere): (Vec<_>, Vec<_>) = lacking.map(with_model).partition(|(_, model)| model.is_some());
         // An image from an older backup has none.
         let is_unread = found.file_attributes.is_empty();
         if is_unread || !here.is_empty() {
@@ -138,9 +162,10 @@ impl RecordBuilder<'_> {
             }
         }
         for (vector, _) in elsewhere {
-            let (picture, vector_space_id) = (picture.clone(), space_id(vector).to_owned());
-            let request =
-                EncodePictureRequest { picture, vector_space_id, client: self.flow.client, background: false };
+            let request = EncodePictureRequest {
+                client: self.flow.client,
+                ..request_for(vector, picture.clone(), boxes.clone())
+            };
             found.embeddings.insert(vector.id, self.node.encode_anywhere(request, self.deadline).await?);
         }
         Ok(found)
@@ -168,4 +193,8 @@ impl RecordBuilder<'_> {
 
 pub(super) fn space_id(vector: &NamedVector) -> &str {
     vector.vector_space.as_ref().map_or("", |space| &space.id)
+}
+
+pub(super) fn dimension(vector: &NamedVector) -> usize {
+    vector.vector_space.as_ref().map_or(0, |space| space.dimension as usize)
 }

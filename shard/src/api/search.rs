@@ -17,6 +17,7 @@ use omma_proto::v1::{Consistency, Filter};
 use prost::Message;
 use tracing::Instrument;
 
+use super::records::dimension;
 use super::{ApiResult, BudgetedResult, ShardApi, errors};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
@@ -107,12 +108,12 @@ impl GroupRead {
     }
 
     fn term(&self, query: VectorQuery) -> ApiResult<VectorTerm> {
-        let VectorQuery { vector_id: id, embedding, weight, missing_score } = query;
+        let VectorQuery { vector_id: id, embedding, weight, missing_score, regions_id } = query;
         let vector = self.header.vectors.iter().find(|vector| vector.id == id).ok_or(StateError::VectorDropped)?;
         let mut embedding = vector::from_bytes(&embedding).map_err(|e| ApiError::field("queries", e))?;
-        vector::normalise(&mut embedding, vector.vector_space.as_ref().map_or(0, |space| space.dimension as usize))
+        vector::normalise(&mut embedding, dimension(vector))
             .map_err(|e| ApiError::bad_field(Reason::InvalidEmbedding, "queries", e))?;
-        Ok(VectorTerm { id, embedding, weight, missing_score })
+        Ok(VectorTerm { id, embedding, weight, missing_score, regions: Some(regions_id).filter(|id| *id != 0) })
     }
 
     /// Answers one of the queries.
@@ -139,7 +140,7 @@ impl GroupRead {
         if filter.is_none()
             && by.is_none()
             && self.state.slot_move().0.is_none()
-            && let [term] = &vectors[..]
+            && let [term @ VectorTerm { regions: None, .. }] = &vectors[..]
         {
             let (hits, applied) = (&hits, self.applied_index);
             let answered = || AnsweredQuery {

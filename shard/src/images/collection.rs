@@ -163,7 +163,8 @@ pub(super) fn dropped(uid: u64) -> StoredCollection {
 /// Size of a collection's embeddings and thumbnails.
 pub(super) fn data_bytes(stored: &StoredCollection) -> u64 {
     let numbers: u64 = stored.vectors.values().map(|vector| vector.image_count * u64::from(vector.dimension)).sum();
-    stored.thumbnail_bytes + numbers * size_of::<f32>() as u64
+    let region_bytes: u64 = stored.vectors.values().map(|vector| vector.region_bytes).sum();
+    stored.thumbnail_bytes + region_bytes + numbers * size_of::<f32>() as u64
 }
 
 /// A collection that is not dropped.

@@ -201,10 +201,14 @@ impl ReplicaData {
                 let (record, key) = entry?;
                 vector.note_late_key(record, key);
             }
-            for entry in embeddings_from(&self.table, uid, id, vector.index.stats().watermark + 1) {
-                let (key, embedding) = entry?;
-                vector.index.insert(key, embedding);
-                REPLAYED_IMAGES.inc();
+            // The checkpoint may end amid the regions of an image.
+            let watermark = vector.index.stats().watermark;
+            for entry in embeddings_from(&self.table, uid, id, watermark) {
+                let (key, numbers) = entry?;
+                vector.insert(key, key, &numbers);
+                if key > watermark {
+                    REPLAYED_IMAGES.inc();
+                }
             }
         }
         let attributes = collection.attributes.get_mut();

@@ -6,6 +6,7 @@ mod eight_bits;
 mod filters;
 mod graphs;
 mod lists;
+mod regions;
 mod retries;
 mod simulation;
 mod slots_simulation;

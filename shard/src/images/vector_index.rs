@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use omma_common::regions;
 use omma_index::attributes::Selection;
 use omma_index::{AllowList, Candidate, IndexError, LiveIndex, SearchOptions};
 use parking_lot::RwLock;
@@ -33,12 +34,12 @@ impl VectorIndex {
         late.records.insert(key, record);
     }
 
-    /// Inserts the embedding of `record` under `key`. Keys must ascend.
-    pub(super) fn insert(&self, record: RecordKey, key: RecordKey, embedding: &[f32]) {
+    /// Inserts the embeddings of `record`, which are in `numbers`, under `key`. Keys must ascend.
+    pub(super) fn insert(&self, record: RecordKey, key: RecordKey, numbers: &[f32]) {
         if key != record {
             self.note_late_key(record, key);
         }
-        self.index.insert(key, embedding);
+        self.index.insert_all(key, regions::embeddings(numbers, self.index.config().dimension).map(|(_, one)| one));
     }
 
     /// Removes the embedding of `record`, if it has one.

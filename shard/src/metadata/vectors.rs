@@ -2,6 +2,8 @@
 
 use omma_common::ids::{VectorId, check_collection_name};
 use omma_common::limits::{MAX_DIMENSION, MAX_VECTORS};
+use omma_common::models::computes;
+use omma_common::regions::regions_of;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddVector, CollectionEntry, DropVector, Metadata, MetadataRefusal};
 use omma_proto::v1::{Collection, JobState, Model, NamedVector, NewVector, VectorSpace, VectorState};
@@ -20,19 +22,25 @@ pub(super) fn insert(
     new: NewVector,
     state: VectorState,
 ) -> Result<VectorId, MetadataRefusal> {
-    let (NewVector { name, model, vector_space, background }, collection) =
+    let (NewVector { name, model, vector_space, background, regions }, collection) =
         (new, entry.collection.get_or_insert_default());
     let cannot_follow = background && (model.is_empty() || collection.without_thumbnails);
     if check_collection_name(&name).is_err() || !vector_space.as_ref().is_some_and(is_valid_space) || cannot_follow {
         return Err(MetadataRefusal::Invalid);
     }
-    if !model.is_empty() && !models.iter().any(|known| known.name == model && known.vector_space == vector_space) {
+    let is_its_model = |known: &Model| known.name == model && vector_space.iter().all(|space| computes(known, space));
+    if !model.is_empty() && !models.iter().any(is_its_model) {
         return Err(MetadataRefusal::ModelNotFound);
     }
-    let is_like = |known: &&NamedVector| known.name == name || (!model.is_empty() && known.model == model);
-    if let Some(known) = collection.vectors.iter().find(is_like) {
-        let is_it = (&known.name, &known.model, &known.vector_space, known.background)
-            == (&name, &model, &vector_space, background);
+    let has_same_source = |known: &NamedVector| known.model == model && known.vector_space == vector_space;
+    if regions && !collection.vectors.iter().any(has_same_source) {
+        return Err(MetadataRefusal::VectorNotFound);
+    }
+    let is_twin =
+        |known: &NamedVector| (regions || !model.is_empty()) && known.regions == regions && has_same_source(known);
+    if let Some(known) = collection.vectors.iter().find(|known| known.name == name || is_twin(known)) {
+        let is_it =
+            has_same_source(known) && (&known.name, known.background, known.regions) == (&name, background, regions);
         return if is_it { Ok(known.id) } else { Err(MetadataRefusal::VectorExists) };
     }
     if collection.vectors.len() >= MAX_VECTORS {
@@ -48,6 +56,7 @@ pub(super) fn insert(
         state: state.into(),
         background,
         image_count: None,
+        regions,
     });
     Ok(id)
 }
@@ -72,43 +81,50 @@ pub(super) fn add(metadata: &mut Metadata, add: AddVector) -> Applied {
     Ok(Effect { collection, job_id, changed: true })
 }
 
-/// Drops a vector, with its job and perhaps its model. The leaders of the shard groups then remove its embeddings.
+/// Drops a vector, with its regions, their jobs and perhaps its model. The leaders of the shard groups then remove its embeddings.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropVector) -> Applied {
     let collection = live_entry(metadata, &drop.collection)?.collection.get_or_insert_default();
     let at = collection.vectors.iter().position(|v| v.name == drop.vector).ok_or(MetadataRefusal::VectorNotFound)?;
     if collection.default_vector == drop.vector {
-        let can_take_over =
-            |v: &&NamedVector| v.name != drop.vector && !v.model.is_empty() && v.state() == VectorState::Ready;
+        let can_take_over = |v: &&NamedVector| {
+            v.name != drop.vector && !v.model.is_empty() && !v.regions && v.state() == VectorState::Ready
+        };
         let next = collection.vectors.iter().rfind(can_take_over).ok_or(MetadataRefusal::VectorInUse)?.name.clone();
         set_default(collection, &next)?;
     }
-    let (dropped, collection) = (collection.vectors.remove(at), collection.clone());
-    let work = Some(Work::FillVector(dropped.id));
-    jobs::end_all(
-        metadata,
-        |job| job.collection_uid == collection.uid && job.work == work,
-        JobState::Cancelled,
-        drop.time,
-    );
+    let dropped = collection.vectors.remove(at);
+    let regions = regions_of(&dropped, &collection.vectors).map(|regions| regions.id);
+    collection.vectors.retain(|vector| Some(vector.id) != regions);
+    let collection = collection.clone();
+    for work in regions.into_iter().chain([dropped.id]).map(|id| Some(Work::FillVector(id))) {
+        jobs::end_all(
+            metadata,
+            |job| job.collection_uid == collection.uid && job.work == work,
+            JobState::Cancelled,
+            drop.time,
+        );
+    }
     models::release(metadata, &dropped.model);
     Ok(Effect { collection, job_id: 0, changed: true })
 }
 
 /// Makes a vector the default.
 pub(super) fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRefusal> {
-    let vector = collection.vectors.iter().find(|v| v.name == name).ok_or(MetadataRefusal::VectorNotFound)?;
+    let vector =
+        collection.vectors.iter().find(|v| v.name == name && !v.regions).ok_or(MetadataRefusal::VectorNotFound)?;
     (collection.default_vector, collection.vector_space) = (vector.name.clone(), vector.vector_space.clone());
     Ok(())
 }
 
-/// Notes that every image has the vector `id`. The first time, it becomes the default, unless that is a newer vector.
+/// Notes that every image has the vector `id`. The first time, it becomes the default, unless that is a newer vector or
+/// it has regions.
 pub(super) fn complete(collection: &mut Collection, id: VectorId) {
     let is_newer = collection.vectors.iter().all(|v| v.name != collection.default_vector || v.id < id);
     let Some(vector) = collection.vectors.iter_mut().find(|v| v.id == id && v.state() == VectorState::Filling) else {
         return;
     };
     vector.set_state(VectorState::Ready);
-    if is_newer {
+    if is_newer && !vector.regions {
         (collection.default_vector, collection.vector_space) = (vector.name.clone(), vector.vector_space.clone());
     }
 }

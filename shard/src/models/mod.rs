@@ -16,9 +16,10 @@ use std::time::{Duration, Instant};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::model_files::{self, Digest};
-use omma_encoder::{Calibration, LoadedModel, ScoreScale};
-use omma_proto::internal::v1::{self as internal, Metadata, ModelTraits};
-use omma_proto::v1::{Model, ModelStatus, VectorSpace};
+use omma_common::models::own_space_id;
+use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
+use omma_proto::internal::v1::{self as internal, Metadata, ModelTraits, PictureParts};
+use omma_proto::v1::{BoundingBox, Model, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
 
 use crate::runtime::blocking;
@@ -53,14 +54,26 @@ impl Models {
         self.loader.files.clone()
     }
 
-    /// The loaded model of this vector space.
+    /// The loaded model of this vector space, as it sees the picture of a query.
     pub(crate) fn get(&self, space_id: &str) -> Option<LoadedModel> {
+        self.for_parts(space_id, PictureParts::Unspecified, &[])
+    }
+
+    /// The same, as it embeds these `parts` of a picture. `boxes` are those that its sender has named.
+    pub(crate) fn for_parts(&self, space_id: &str, parts: PictureParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
+        let own_id = own_space_id(space_id);
+        let framing = match parts {
+            PictureParts::Regions => Framing::regions(boxes),
+            _ if own_id == space_id => Framing::Published,
+            PictureParts::Views => Framing::Views,
+            PictureParts::Unspecified => Framing::Whole,
+        };
         let (default, fits) =
-            (self.loader.encoder.default_model(), |model: &LoadedModel| model.info().space_id == space_id);
+            (self.loader.encoder.default_model(), |model: &LoadedModel| model.info().space_id == own_id);
         if fits(default) {
-            return Some(default.clone());
+            return Some(default.framed(framing));
         }
-        self.loaded().into_iter().find(fits)
+        self.loaded().into_iter().find(fits).map(|model| model.framed(framing))
     }
 
     /// The default model, the listed ones, and then those that are only prepared: a refused copy of a model has its vector

@@ -11,8 +11,8 @@ use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{self as internal, EncodePictureRequest};
-use omma_proto::v1::NodeState;
+use omma_proto::internal::v1::{self as internal, EncodePictureRequest, PictureParts};
+use omma_proto::v1::{BoundingBox, NamedVector, NodeState};
 use parking_lot::Mutex;
 use tonic::Code;
 use tonic::transport::Channel;
@@ -23,6 +23,17 @@ use super::Node;
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node is the last choice after it has failed.
 const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(5);
+
+/// Which parts of a picture have embeddings of their own in `vector`.
+pub(crate) fn parts(vector: &NamedVector) -> PictureParts {
+    if vector.regions { PictureParts::Regions } else { PictureParts::Views }
+}
+
+/// Asks for what `vector` stores of a picture whose sender has named these `boxes`.
+pub(crate) fn request_for(vector: &NamedVector, picture: Bytes, boxes: Vec<BoundingBox>) -> EncodePictureRequest {
+    let vector_space_id = vector.vector_space.clone().unwrap_or_default().id;
+    EncodePictureRequest { picture, vector_space_id, parts: parts(vector).into(), boxes, ..Default::default() }
+}
 
 /// What this node knows of the encoders of all nodes.
 #[derive(Default)]

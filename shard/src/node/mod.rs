@@ -5,7 +5,7 @@ mod cleanup;
 mod compare;
 mod describe;
 pub(crate) mod duplicates;
-mod encoders;
+pub(crate) mod encoders;
 mod expiry;
 mod identity;
 mod jobs;
@@ -155,7 +155,7 @@ pub(crate) struct Node {
     join_obstacle: Mutex<Option<String>>,
     encoders: Encoders,
     /// Compare thumbnails: for requests, and for jobs.
-    comparer: Comparer,
+    pub(crate) comparer: Comparer,
     job_comparer: Comparer,
     comparisons: Mutex<Comparisons>,
     /// Whether each node last reported a nearly full disk.

@@ -69,7 +69,7 @@ impl RemoteCollection<'_> {
     ) -> Result<Vec<Vec<GroupHit>>, ApiError> {
         let query = |embedding: &Bytes| {
             let vectors =
-                vec![VectorQuery { vector_id, embedding: embedding.clone(), weight: 1.0, missing_score: 0.0 }];
+                vec![VectorQuery { vector_id, embedding: embedding.clone(), weight: 1.0, ..Default::default() }];
             GroupQuery { vectors, k: k as u32, include_hidden: true, ..GroupQuery::default() }
         };
         let mut found = Vec::new();

@@ -1,5 +1,6 @@
 //! `omma collection …`: creates, shows, changes and deletes collections.
 
+mod regions;
 pub(super) mod show;
 mod vectors;
 
@@ -13,6 +14,7 @@ use serde_json::json;
 use super::Context;
 use crate::exit::CliError;
 use crate::handover;
+use regions::Regions;
 use show::{describe, expired, table};
 
 #[derive(Debug, Subcommand)]
@@ -76,6 +78,8 @@ pub(crate) struct CreateArgs {
     /// Keep where pictures were taken, for filters such as "place within 5 km of (48.14, 11.58)".
     #[arg(long)]
     keep_places: bool,
+    #[arg(long, value_name = "WHEN", default_value = "off", help = regions::HELP, conflicts_with = "vector_space")]
+    regions: Regions,
     /// URL of the original pictures, with {id} for an image's id: https://example.org/photos/{id}.
     #[arg(long, value_name = "URL")]
     picture_url: Option<String>,
@@ -104,6 +108,11 @@ pub(crate) struct Changes {
     /// The model or vector that searches use unless they name others. If it is still filling, they miss images.
     #[arg(long, visible_alias = "default-vector", value_name = "NAME")]
     default_model: Option<String>,
+    #[arg(long, value_name = "WHEN", help = regions::HELP)]
+    regions: Option<Regions>,
+    /// With --regions: return as soon as the job has started; `omma jobs` shows how far it is.
+    #[arg(long, requires = "regions")]
+    no_wait: bool,
 }
 
 fn dimension() -> impl TypedValueParser<Value = u32> {
@@ -139,6 +148,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             )
         }
         CollectionCommand::Update { name, changes } => {
+            let (regions, no_wait) = (changes.regions, changes.no_wait);
             let changes = CollectionChanges {
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
                 picture_url: changes.picture_url,
@@ -146,7 +156,10 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 default_vector: changes.default_model,
             };
             let changed = omma.update_collection(&name, changes).await?;
-            context.output.result(|| json!(changed), || describe(&changed, 0))
+            match regions {
+                Some(regions) => regions::set(context, &omma, changed, regions, no_wait).await,
+                None => context.output.result(|| json!(changed), || describe(&changed, 0)),
+            }
         }
         CollectionCommand::AddModel(args) => vectors::add_model(context, &omma, args).await,
         CollectionCommand::AddVector(args) => vectors::add_vector(context, &omma, args).await,
@@ -171,6 +184,12 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
     let mut vectors = Vec::new();
     for named in &args.models {
         vectors.push(NewVector { model: handover::model(omma, named, None).await?.name, ..NewVector::default() });
+    }
+    if args.regions != Regions::Off {
+        if vectors.is_empty() {
+            vectors.push(NewVector { model: omma.list_models().await?.default_model, ..NewVector::default() });
+        }
+        vectors.push(args.regions.vector());
     }
     let options = CollectionOptions {
         vector_space: args.vector_space.zip(args.dimension).map(|(id, dimension)| VectorSpace { id, dimension }),

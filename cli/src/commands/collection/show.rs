@@ -57,7 +57,8 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
 fn state(vector: &NamedVector, collection: &Collection) -> String {
     let background = if vector.background { ", background" } else { "" };
     let default = if vector.name == collection.default_vector { ", default" } else { "" };
-    format!("{}{background}{default}", json::name(vector.state()))
+    let regions = if vector.regions { ", regions" } else { "" };
+    format!("{}{regions}{background}{default}", json::name(vector.state()))
 }
 
 /// Number of images that have expired, but are still counted because they are not deleted yet.

@@ -5,7 +5,7 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, NewVector, VectorSpace};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTORS;
-use omma_common::models::name_in_cluster;
+use omma_common::models::{name_in_cluster, whole_space};
 use serde_json::json;
 
 use super::show::describe;
@@ -29,6 +29,10 @@ pub(crate) struct AddModelArgs {
     /// To undo that, drop the model and add it again.
     #[arg(long)]
     background: bool,
+    /// Show the model pictures as its publisher does, which for most models is only their middle. That takes half the
+    /// time, and fits embeddings that other programs have computed with it.
+    #[arg(long)]
+    as_published: bool,
     /// Return as soon as the job has started; `omma jobs` shows how far it is.
     #[arg(long)]
     no_wait: bool,
@@ -64,16 +68,29 @@ fn name(text: &str) -> Result<String, String> {
 pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs) -> Result<(), CliError> {
     let before = omma.get_collection(&args.collection).await?;
     check_addition(&before, &args).map_err(CliError::Failed)?;
-    let model = handover::model(omma, &args.model, args.name.as_deref()).await?.name;
+    let model = handover::model(omma, &args.model, args.name.as_deref()).await?;
+    let own = model.vector_space.clone().unwrap_or_default();
+    let space = if args.as_published { own } else { whole_space(&own) };
     // The same command goes on with an earlier one, even without its flags.
-    let there = before.vectors.iter().find(|vector| vector.model == model);
-    let name = args.name.or_else(|| there.map(|vector| vector.name.clone())).unwrap_or_else(|| model.clone());
+    let there = before.vectors.iter().find(|vector| vector.vector_space.as_ref() == Some(&space) && !vector.regions);
     let background = args.background || there.is_some_and(|vector| vector.background);
-    let vector = NewVector { name: name.clone(), model, background, vector_space: None };
-    let added = omma.add_vector(&args.collection, vector).await?;
-    let (job_id, collection) = (added.job_id, &args.collection);
-    let begun = format!("Job {job_id} fills {name} in {collection}");
-    if args.no_wait {
+    let (name, vector_space) = (args.name.unwrap_or_default(), args.as_published.then_some(space));
+    let vector = NewVector { name, model: model.name, background, vector_space, regions: false };
+    fill(context, omma, &args.collection, vector, args.no_wait).await
+}
+
+/// Adds a vector of a model, and follows its job.
+pub(super) async fn fill(
+    context: &Context,
+    omma: &Omma,
+    collection: &str,
+    vector: NewVector,
+    no_wait: bool,
+) -> Result<(), CliError> {
+    let added = omma.add_vector(collection, vector).await?;
+    let job_id = added.job_id;
+    let begun = format!("Job {job_id} fills {} in {collection}", omma.get_job(job_id).await?.vector);
+    if no_wait {
         return context.output.result(|| json!(added), || format!("{begun}. `omma jobs wait {job_id}` follows it."));
     }
     note(format!("{begun}; searches and writes go on meanwhile."));

@@ -1,7 +1,7 @@
 //! Tells a new version of a picture from another picture.
 
 use bytes::Bytes;
-use omma_client::proto::{Collection, Hit, NamedVector};
+use omma_client::proto::{Collection, Hit, NamedVector, Query};
 use omma_client::{ClientError, Omma, SearchOptions, query};
 
 use crate::error::is_unavailable;
@@ -22,8 +22,8 @@ pub(super) async fn is_near_duplicate(
     picture: Bytes,
 ) -> Result<bool, ClientError> {
     let vector = surest_model(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
-    match omma.search(collection, query::using(query::picture(picture, HITS), vector), &SearchOptions::default()).await
-    {
+    let query = Query { without_regions: true, ..query::using(query::picture(picture, HITS), vector) };
+    match omma.search(collection, query, &SearchOptions::default()).await {
         Ok(answer) => Ok(answer.hits.iter().any(|hit| hit.id == id && is_version(hit))),
         Err(error) if is_unavailable(&error) => Err(error),
         // The picture is damaged, or the key does not permit searches.
@@ -38,7 +38,7 @@ fn surest_model(collection: &Collection) -> Option<String> {
     collection
         .vectors
         .iter()
-        .filter(|vector| !vector.model.is_empty())
+        .filter(|vector| !vector.model.is_empty() && !vector.regions)
         .max_by_key(rank)
         .map(|vector| vector.name.clone())
 }

@@ -229,6 +229,18 @@ class Embedding(_message.Message):
     values: _containers.RepeatedScalarFieldContainer[float]
     def __init__(self, values: _Optional[_Iterable[float]] = ...) -> None: ...
 
+class BoundingBox(_message.Message):
+    __slots__ = ("left", "top", "width", "height")
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    TOP_FIELD_NUMBER: _ClassVar[int]
+    WIDTH_FIELD_NUMBER: _ClassVar[int]
+    HEIGHT_FIELD_NUMBER: _ClassVar[int]
+    left: float
+    top: float
+    width: float
+    height: float
+    def __init__(self, left: _Optional[float] = ..., top: _Optional[float] = ..., width: _Optional[float] = ..., height: _Optional[float] = ...) -> None: ...
+
 class AttributeValue(_message.Message):
     __slots__ = ("string_value", "integer_value", "float_value", "bool_value", "timestamp_value", "string_list_value")
     STRING_VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -426,18 +438,6 @@ class Relation(_message.Message):
     other_is_edited: bool
     def __init__(self, kind: _Optional[_Union[CopyKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
-class BoundingBox(_message.Message):
-    __slots__ = ("left", "top", "width", "height")
-    LEFT_FIELD_NUMBER: _ClassVar[int]
-    TOP_FIELD_NUMBER: _ClassVar[int]
-    WIDTH_FIELD_NUMBER: _ClassVar[int]
-    HEIGHT_FIELD_NUMBER: _ClassVar[int]
-    left: float
-    top: float
-    width: float
-    height: float
-    def __init__(self, left: _Optional[float] = ..., top: _Optional[float] = ..., width: _Optional[float] = ..., height: _Optional[float] = ...) -> None: ...
-
 class Collection(_message.Message):
     __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector", "keep_places")
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -471,7 +471,7 @@ class Collection(_message.Message):
     def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ...) -> None: ...
 
 class NamedVector(_message.Message):
-    __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count")
+    __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count", "regions")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -479,6 +479,7 @@ class NamedVector(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     BACKGROUND_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    REGIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     vector_space: VectorSpace
@@ -486,19 +487,22 @@ class NamedVector(_message.Message):
     state: VectorState
     background: bool
     image_count: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., model: _Optional[str] = ..., state: _Optional[_Union[VectorState, str]] = ..., background: bool = ..., image_count: _Optional[int] = ...) -> None: ...
+    regions: bool
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., model: _Optional[str] = ..., state: _Optional[_Union[VectorState, str]] = ..., background: bool = ..., image_count: _Optional[int] = ..., regions: bool = ...) -> None: ...
 
 class NewVector(_message.Message):
-    __slots__ = ("name", "model", "vector_space", "background")
+    __slots__ = ("name", "model", "vector_space", "background", "regions")
     NAME_FIELD_NUMBER: _ClassVar[int]
     MODEL_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     BACKGROUND_FIELD_NUMBER: _ClassVar[int]
+    REGIONS_FIELD_NUMBER: _ClassVar[int]
     name: str
     model: str
     vector_space: VectorSpace
     background: bool
-    def __init__(self, name: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ...) -> None: ...
+    regions: bool
+    def __init__(self, name: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., regions: bool = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -693,7 +697,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend", "file_attributes", "find_copies")
+    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend", "file_attributes", "find_copies", "boxes")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -726,6 +730,7 @@ class NewImage(_message.Message):
     AMEND_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     FIND_COPIES_FIELD_NUMBER: _ClassVar[int]
+    BOXES_FIELD_NUMBER: _ClassVar[int]
     id: str
     picture: bytes
     embedding: Embedding
@@ -737,7 +742,8 @@ class NewImage(_message.Message):
     amend: bool
     file_attributes: _containers.MessageMap[str, AttributeValue]
     find_copies: bool
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_copies: bool = ...) -> None: ...
+    boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
+    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_copies: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ...) -> None: ...
 
 class PutResult(_message.Message):
     __slots__ = ("id", "effect", "error", "copies")
@@ -983,7 +989,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors", "distinct", "include_hidden")
+    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors", "distinct", "include_hidden", "box", "without_regions")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -998,6 +1004,8 @@ class Query(_message.Message):
     VECTORS_FIELD_NUMBER: _ClassVar[int]
     DISTINCT_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_HIDDEN_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_REGIONS_FIELD_NUMBER: _ClassVar[int]
     picture: bytes
     embedding: Embedding
     image_id: str
@@ -1012,7 +1020,9 @@ class Query(_message.Message):
     vectors: _containers.RepeatedCompositeFieldContainer[WeightedVector]
     distinct: bool
     include_hidden: bool
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ..., distinct: bool = ..., include_hidden: bool = ...) -> None: ...
+    box: BoundingBox
+    without_regions: bool
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ..., distinct: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ...) -> None: ...
 
 class WeightedVector(_message.Message):
     __slots__ = ("name", "weight")
@@ -1029,18 +1039,20 @@ class Mixture(_message.Message):
     def __init__(self, parts: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ...) -> None: ...
 
 class WeightedTarget(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "weight")
+    __slots__ = ("picture", "embedding", "image_id", "text", "weight", "box")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
     picture: bytes
     embedding: Embedding
     image_id: str
     text: str
     weight: float
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., weight: _Optional[float] = ...) -> None: ...
+    box: BoundingBox
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., weight: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ...) -> None: ...
 
 class GroupBy(_message.Message):
     __slots__ = ("attribute", "max_hits")
@@ -1067,7 +1079,7 @@ class SearchRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "vectors", "unseen_count")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "vectors", "unseen_count", "without_regions_count")
     HITS_FIELD_NUMBER: _ClassVar[int]
     COVERAGE_FIELD_NUMBER: _ClassVar[int]
     TIMINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1075,6 +1087,7 @@ class SearchResponse(_message.Message):
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     VECTORS_FIELD_NUMBER: _ClassVar[int]
     UNSEEN_COUNT_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_REGIONS_COUNT_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
@@ -1082,10 +1095,11 @@ class SearchResponse(_message.Message):
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
     vectors: _containers.RepeatedScalarFieldContainer[str]
     unseen_count: int
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., vectors: _Optional[_Iterable[str]] = ..., unseen_count: _Optional[int] = ...) -> None: ...
+    without_regions_count: int
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., vectors: _Optional[_Iterable[str]] = ..., unseen_count: _Optional[int] = ..., without_regions_count: _Optional[int] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "box", "located")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1105,15 +1119,19 @@ class Hit(_message.Message):
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    LOCATED_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
     relevance: float
     file_attributes: _containers.MessageMap[str, AttributeValue]
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
+    box: BoundingBox
+    located: bool
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., located: bool = ...) -> None: ...
 
 class SearchTimings(_message.Message):
-    __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge")
+    __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "second_look")
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     ENCODE_FIELD_NUMBER: _ClassVar[int]
     DECODE_FIELD_NUMBER: _ClassVar[int]
@@ -1121,6 +1139,7 @@ class SearchTimings(_message.Message):
     INFERENCE_FIELD_NUMBER: _ClassVar[int]
     FAN_OUT_FIELD_NUMBER: _ClassVar[int]
     MERGE_FIELD_NUMBER: _ClassVar[int]
+    SECOND_LOOK_FIELD_NUMBER: _ClassVar[int]
     total: _duration_pb2.Duration
     encode: _duration_pb2.Duration
     decode: _duration_pb2.Duration
@@ -1128,7 +1147,8 @@ class SearchTimings(_message.Message):
     inference: _duration_pb2.Duration
     fan_out: _duration_pb2.Duration
     merge: _duration_pb2.Duration
-    def __init__(self, total: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., decode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode_queue: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., inference: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fan_out: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., merge: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    second_look: _duration_pb2.Duration
+    def __init__(self, total: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., decode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode_queue: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., inference: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fan_out: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., merge: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., second_look: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class BatchSearchRequest(_message.Message):
     __slots__ = ("collection", "queries", "consistency", "session_tokens", "allow_partial", "include_attributes")

@@ -15,7 +15,7 @@ from omma._thumbnails import Thumbnails
 from omma._sync._connection import Connection
 from omma._sync._jobs import Jobs
 from omma.errors import PreconditionError, from_status, invalid_argument
-from omma.results import Job, PutResult
+from omma.results import CollectionInfo, Job, PutResult
 
 
 def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
@@ -30,6 +30,11 @@ class CollectionCalls:
     def __init__(self, connection: Connection, name: str) -> None:
         self._connection, self.name = connection, name
         self._thumbnails = Thumbnails(connection.settings, name)
+
+    def _info(self) -> CollectionInfo:
+        request = pb.GetCollectionRequest(name=self.name)
+        response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
+        return CollectionInfo._from_proto(response.collection)
 
     def _put(self, image: pb.NewImage) -> PutResult:
         return (self._put_many([image]))[0]

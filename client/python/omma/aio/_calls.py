@@ -14,7 +14,7 @@ from omma._thumbnails import Thumbnails
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
 from omma.errors import PreconditionError, from_status, invalid_argument
-from omma.results import Job, PutResult
+from omma.results import CollectionInfo, Job, PutResult
 
 
 def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
@@ -29,6 +29,11 @@ class CollectionCalls:
     def __init__(self, connection: Connection, name: str) -> None:
         self._connection, self.name = connection, name
         self._thumbnails = Thumbnails(connection.settings, name)
+
+    async def _info(self) -> CollectionInfo:
+        request = pb.GetCollectionRequest(name=self.name)
+        response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
+        return CollectionInfo._from_proto(response.collection)
 
     async def _put(self, image: pb.NewImage) -> PutResult:
         return (await self._put_many([image]))[0]

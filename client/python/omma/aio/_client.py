@@ -19,7 +19,7 @@ from omma._values import MAX_DIMENSION, check_number, check_text
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
-from omma.aio._models import provide
+from omma.aio._models import list_models, provide
 from omma.errors import (
     CONNECTION_FAILED,
     AccessError,
@@ -142,6 +142,7 @@ class Client:
         *,
         create: bool = False,
         models: Sequence[str | os.PathLike[str]] = (),
+        regions: bool = False,
         dimension: int | None = None,
         vector_space: str | None = None,
         thumbnails: bool = True,
@@ -156,6 +157,7 @@ class Client:
         - `create`: create the collection if it does not exist. The following options only apply to new collections.
         - `models`: up to 8, as `CollectionModels.add_model` takes them. The first is the default. Without them, the
           collection has the model that the server was started with.
+        - `regions`: also find things inside pictures: see `CollectionModels.add_regions`.
         - `dimension`: for your own embeddings: their number of floats, 1 to 8192. Default: a collection for pictures.
         - `vector_space`: a name for the model of your own embeddings.
         - `thumbnails`: whether to keep a thumbnail of each picture, about 14 KB.
@@ -174,6 +176,8 @@ class Client:
             raise invalid_argument(f"models= must be a list: [{models!r}]")
         if dimension is not None and models:
             raise invalid_argument("pass either models= or dimension=; add_own_model(…) adds your own later")
+        if dimension is not None and regions:
+            raise invalid_argument("pass either regions= or dimension=; regions need a model that Omma runs")
         if dimension is not None:
             check_number("dimension", dimension, MAX_DIMENSION)
         collection = Collection(self._connection, check_text("the name", name))
@@ -183,10 +187,14 @@ class Client:
             info = await collection.info()
         except NotFoundError:
             space = pb.VectorSpace(id=vector_space or "custom", dimension=dimension) if dimension else None
+            vectors = [pb.NewVector(model=await provide(self._connection, model, None)) for model in models]
+            if regions:
+                vectors = vectors or [pb.NewVector(model=(await list_models(self._connection)).default_model)]
+                vectors.append(pb.NewVector(regions=True))
             request = pb.CreateCollectionRequest(
                 name=name,
                 vector_space=space,
-                vectors=[pb.NewVector(model=await provide(self._connection, model, None)) for model in models],
+                vectors=vectors,
                 request_id=new_request_id(),
                 without_thumbnails=not thumbnails,
                 keep_places=keep_places,

@@ -36,7 +36,8 @@ class Collection(CollectionWrites, CollectionModels):
 
     `where` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See `Where`.
 
-    `CollectionWrites` has the methods that store and delete images, and `CollectionModels` those that add and drop models.
+    `CollectionWrites` has the methods that store and delete images, and `CollectionModels` those that add and drop models
+    and regions.
     """
 
     def __repr__(self) -> str:
@@ -49,9 +50,7 @@ class Collection(CollectionWrites, CollectionModels):
 
     async def info(self) -> CollectionInfo:
         """Returns the properties and the number of images. Raises NotFoundError if the collection does not exist."""
-        request = pb.GetCollectionRequest(name=self.name)
-        response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
-        return CollectionInfo._from_proto(response.collection)
+        return await self._info()
 
     async def update(
         self,
@@ -79,6 +78,7 @@ class Collection(CollectionWrites, CollectionModels):
         like: str | None = None,
         text: str | None = None,
         embedding: Any = None,
+        box: Iterable[float] | None = None,
         more: Iterable[str] = (),
         less: Iterable[str] = (),
         parts: Iterable[Part | Mapping[str, Any]] = (),
@@ -91,6 +91,7 @@ class Collection(CollectionWrites, CollectionModels):
         group_size: int = 1,
         distinct: bool = False,
         hidden: bool = False,
+        without_regions: bool = False,
         accuracy: float | None = None,
         partial: bool = False,
     ) -> Hits:
@@ -107,6 +108,8 @@ class Collection(CollectionWrites, CollectionModels):
 
         Options:
 
+        - `box`: search for only this part of `picture` or `like`: (left, top, width, height) in fractions from 0 to 1, such
+          as a `Hit.box`.
         - `model`: such as `"siglip2"`, or `{"siglip2": 1, "dinov2-small": 0.5}` for one ranking by several. Default: the
           collection's default model; for words one that takes words; for an embedding the one it was created with.
         - `k`: 1 to 1000.
@@ -116,6 +119,7 @@ class Collection(CollectionWrites, CollectionModels):
         - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per product.
         - `distinct`: only the best hit of each group that `duplicates.find` has found. Not together with `group_by`.
         - `hidden`: also find images that `duplicates.hide` has hidden.
+        - `without_regions`: compare only whole images, even if the collection has regions.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
         - `partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
@@ -127,8 +131,9 @@ class Collection(CollectionWrites, CollectionModels):
         options = {"parts": parts, "model": model, "k": k, "where": where, "accuracy": accuracy}
         least = {"min_score": min_score, "min_relevance": min_relevance}
         grouping = {"group_by": group_by, "group_size": group_size, "distinct": distinct, "hidden": hidden}
+        regions = {"box": box, "without_regions": without_regions}
         # Reading and encoding a picture would hold up other tasks.
-        query = await to_thread(_queries.create_query, target | options | least | grouping)
+        query = await to_thread(_queries.create_query, target | options | least | grouping | regions)
         request = pb.SearchRequest(
             collection=self.name, query=query, allow_partial=partial, include_attributes=True, **self._read_options()
         )
@@ -149,6 +154,7 @@ class Collection(CollectionWrites, CollectionModels):
         where: Where | None = None,
         min_score: float | None = None,
         min_relevance: float | None = None,
+        without_regions: bool = False,
         partial: bool = False,
     ) -> builtins.list[Hits]:
         """Answers many queries, such as `[{"like": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in the
@@ -157,6 +163,7 @@ class Collection(CollectionWrites, CollectionModels):
         A query can have all options of `search`. Those that are passed here apply to queries without their own.
         """
         defaults = {"model": model, "k": k, "where": where, "min_score": min_score, "min_relevance": min_relevance}
+        defaults["without_regions"] = without_regions
         all_queries = (_queries.create_query(query, defaults) for query in queries)
         options = {"allow_partial": partial, "include_attributes": True, **self._read_options()}
         request = pb.BatchSearchRequest(collection=self.name, **options)

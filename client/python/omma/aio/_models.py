@@ -35,13 +35,21 @@ class CollectionModels(CollectionCalls):
     """The methods of a `Collection` that concern its models. It has up to 8: `CollectionInfo.models` lists them."""
 
     async def add_model(
-        self, model: str | os.PathLike[str], *, background: bool = False, wait: bool = True, progress: bool | None = None
+        self,
+        model: str | os.PathLike[str],
+        *,
+        as_published: bool = False,
+        background: bool = False,
+        wait: bool = True,
+        progress: bool | None = None,
     ) -> Job:
         """Adds a model while the collection answers. A job computes its embeddings from the thumbnails. Once the model has
         seen every image, it is the default of searches. Call this again to go on after the job was cancelled.
 
         - `model`: the name of one of the cluster's models, of a built-in one, or of one that the command `omma model get`
           has fetched, such as `siglip2`; or a model's folder. Only an admin of the cluster may hand it a new model.
+        - `as_published`: show the model pictures as its publisher does, which for most models is only their middle. That
+          is faster, and fits embeddings that other programs have computed with it. By default it sees all of each picture.
         - `background`: writes do not wait for this model. The job follows them, and `Hits.unseen_count` says how far.
         - `wait`: whether to wait for the job, as `Jobs.wait` does.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
@@ -50,14 +58,35 @@ class CollectionModels(CollectionCalls):
         there is no such model, and PreconditionError if the nodes cannot run it.
         """
         # A misspelled collection should not cost an upload.
-        lookup = pb.GetCollectionRequest(name=self.name)
-        await self._connection.call("CollectionService/GetCollection", lookup, pb.GetCollectionResponse)
+        await self._info()
         vector = pb.NewVector(model=await provide(self._connection, model, progress), background=background)
+        if as_published:
+            models = (await list_models(self._connection)).models
+            vector.vector_space.CopyFrom(next(one.vector_space for one in models if one.name == vector.model))
+        return await self._fill(vector, wait, progress)
+
+    async def add_regions(self, *, background: bool = False, wait: bool = True, progress: bool | None = None) -> Job:
+        """Also stores regions of each picture, so that a thing is found inside it: `Hit.box` says where. Storing then takes
+        about five times as long, and the index ten times the memory.
+
+        The default model embeds them, and a job fills in those of stored images: `Hits.without_regions_count` says how far
+        it is. The arguments and the result are those of `add_model`.
+        """
+        return await self._fill(pb.NewVector(regions=True, background=background), wait, progress)
+
+    async def drop_regions(self) -> CollectionInfo:
+        """Drops the regions of all models, if there are any."""
+        info = await self._info()
+        for name in [model.name for model in info.models.values() if model.regions]:
+            info = await self.drop_model(name)
+        return info
+
+    async def _fill(self, vector: pb.NewVector, wait: bool, progress: bool | None) -> Job:
         job_id, jobs = (await self._add_vector(vector)).job_id, Jobs(self._connection)
         job = await (jobs.wait(job_id, progress=progress) if wait else jobs.get(job_id))
         if wait and job.skipped:
             advice = "ingest their pictures again; the job then goes on by itself"
-            warnings.warn(f"{job.model} has not seen {job.skipped:,} images without thumbnails: {advice}", stacklevel=2)
+            warnings.warn(f"{job.model} has not seen {job.skipped:,} images without thumbnails: {advice}", stacklevel=3)
         return job
 
     async def add_own_model(self, name: str, dimension: int) -> CollectionInfo:
@@ -98,12 +127,17 @@ class CollectionModels(CollectionCalls):
             await self._put_many(images)
 
 
+async def list_models(connection: Connection) -> pb.ListModelsResponse:
+    """Returns the cluster's models."""
+    return await connection.call("ModelService/ListModels", pb.ListModelsRequest(), pb.ListModelsResponse)
+
+
 async def provide(connection: Connection, model: str | os.PathLike[str], progress: bool | None) -> str:
     """Hands a model to the cluster, unless that has it. Returns its name there."""
     if not model or not isinstance(model, (str, os.PathLike)):
         raise invalid_argument(f"a model must be a name or a folder, not {model!r:.60}")
     name, folder = _model_files.name_in_cluster(model), _model_files.own_folder(model)
-    listed = await connection.call("ModelService/ListModels", pb.ListModelsRequest(), pb.ListModelsResponse)
+    listed = await list_models(connection)
     known = next((one for one in listed.models if one.name == name), None)
     # Folders, and repositories of different owners, may have the same name: only their files can tell.
     if known and not folder and model in (name, _model_files.RECOMMENDED.get(name)):

@@ -66,6 +66,8 @@ class CollectionWrites(CollectionCalls):
         - `attributes`: up to 64 texts, numbers, booleans, times, or lists of texts, as a dict or as keyword arguments. Times
           without a time zone are in UTC. None is skipped.
         - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
+        - `boxes=[(left, top, width, height), …]`: up to 16 things in the picture, in fractions from 0 to 1. They are its
+          regions in place of a grid, and stay while the picture does. The collection must have regions.
         - `find_copies`: also ask whether the picture is here already. It is stored either way.
 
         Returns `created`, `replaced` or `unchanged`; with `find_copies`, a `PutResult` with that and the copies. Raises

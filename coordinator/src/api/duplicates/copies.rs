@@ -82,8 +82,11 @@ pub(in crate::api) async fn list_copies(
 fn with_vectors_of(other: &Collection, mut image: pb::Image, own: &Collection) -> pb::Image {
     let (first, named) = (image.embedding.take(), std::mem::take(&mut image.embeddings));
     for wanted in &other.entry.vectors {
-        let fitting =
-            own.entry.vectors.iter().find(|v| v.vector_space == wanted.vector_space && !space_id(v).is_empty());
+        let fitting = own
+            .entry
+            .vectors
+            .iter()
+            .find(|v| v.vector_space == wanted.vector_space && !v.regions && !space_id(v).is_empty());
         let found =
             fitting.and_then(|v| if v.id == FIRST_VECTOR { first.as_ref() } else { named.get(&v.name) }).cloned();
         match wanted.id {

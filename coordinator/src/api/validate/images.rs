@@ -6,8 +6,8 @@ use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{FIRST_VECTOR, InvalidName};
-use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_VECTORS};
-use omma_common::vector;
+use omma_common::limits::{MAX_ATTRIBUTE_NAME_BYTES, MAX_BOXES, MAX_VECTORS};
+use omma_common::{boxes, vector};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{AttributeValue, NamedVector, NewImage};
@@ -61,6 +61,7 @@ pub(crate) fn image(
     if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));
     }
+    named_boxes(&format!("{path}.boxes"), image, collection)?;
     bytes_at_most(&format!("{path}.if_match"), image.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     if image.if_absent && !image.if_match.is_empty() {
         return Err(ApiError::field(format!("{path}.if_absent"), "cannot be combined with if_match"));
@@ -86,12 +87,28 @@ pub(crate) fn image(
     }
 }
 
+fn named_boxes(field: &str, image: &NewImage, collection: &Collection) -> Result<(), ApiError> {
+    at_most(field, ["has", "entries"], image.boxes.len(), "boxes", MAX_BOXES)?;
+    for (i, named) in image.boxes.iter().enumerate() {
+        boxes::check(*named).map_err(|problem| ApiError::field(format!("{field}[{i}]"), problem))?;
+    }
+    match image.content {
+        _ if image.boxes.is_empty() => Ok(()),
+        Some(Content::Picture(_)) if collection.entry.vectors.iter().any(|vector| vector.regions) => Ok(()),
+        Some(Content::Picture(_)) => {
+            let name = &collection.entry.name;
+            Err(ApiError::field(field, format!("need regions: `omma collection update {name} --regions on` adds them")))
+        }
+        _ => Err(ApiError::field(field, "need a picture")),
+    }
+}
+
 /// Checks and normalises the embeddings that name their vectors.
 fn named_embeddings(field: &str, image: &mut NewImage, collection: &Collection) -> Result<(), ApiError> {
     at_most(field, ["has", "entries"], image.embeddings.len(), "vectors", MAX_VECTORS)?;
     for (name, sent) in &mut image.embeddings {
         collection_name(field, name)?;
-        let (vector, field) = (collection.vector(field, name)?, format!("{field}[{name:?}]"));
+        let (vector, field) = (collection.whole_vector(field, name)?, format!("{field}[{name:?}]"));
         let has_picture = image.amend || matches!(image.content, Some(Content::Picture(_)));
         if has_picture && !vector.model.is_empty() {
             return Err(ApiError::field(field, "is computed from the picture by the vector's model: leave it out"));

@@ -135,12 +135,12 @@ const base64 = (blob) => new Promise((resolve, reject) => {
 /** Any replica may answer, and some groups may be missing. The page then shows the incomplete answer with a message. */
 const READ = { consistency: 'any', allow_partial: true };
 
-/** Searches. Each part is `{ picture: Blob }`, `{ like: id }` or `{ text }`, and may have a `weight`. */
+/** Searches. Each part is `{ picture: Blob }`, `{ like: id }` or `{ text }`, and may have a `weight` and a `box`. */
 export async function search(name, parts, { signal, models, ...options }) {
   const [first, ...others] = parts;
   const path = (more) => at(name, `/search?${new URLSearchParams([...Object.entries({ ...READ, ...more }), ...models.map((model) => ['vector', model])])}`);
-  if (first.picture && !others.length) return json(path(options), { method: 'POST', body: asPicture(first.picture), signal });
-  if (first.picture) parts = [{ picture: await base64(first.picture) }, ...others];
+  if (first.picture && !others.length) return json(path({ ...options, ...(first.box && { box: first.box }) }), { method: 'POST', body: asPicture(first.picture), signal });
+  if (first.picture) parts = [{ ...first, picture: await base64(first.picture) }, ...others];
   return json(path(), posted({ ...options, ...(others.length || first.weight ? { parts } : first) }, { signal }));
 }
 

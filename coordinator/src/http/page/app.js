@@ -36,6 +36,7 @@ const cluster = new ClusterView($('#cluster'), $('#state'));
 const jobLine = new JobLine($('#job'), async (name) => {
   await refresh(name);
   if (name === current?.collection) showPlace(known, name);
+  return info(name);
 });
 
 function stateFrom(wanted) {
@@ -44,9 +45,9 @@ function stateFrom(wanted) {
   return state;
 }
 
-/** Starts the search early. Returns null if the query needs a decoded picture. */
+/** Starts the search early. Returns null if the query is a file, which must be decoded first. */
 function askAhead(state, signal) {
-  const answer = state.collection && !state.query?.file && !state.part ? answerTo(state, signal) : null;
+  const answer = state.collection && !state.query?.file ? answerTo(state, signal) : null;
   answer?.catch(() => {});
   return answer;
 }

@@ -12,7 +12,7 @@ const ENDED = 3;
 export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
 const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 const total = (job) => job.done_count + job.remaining_count + job.skipped_count;
-const title = ({ vector, kind }) => ({ fill_vector: `Adding ${vector}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
+const title = ({ vector, kind }) => ({ fill_vector: `Adding ${vector?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
 
 /** How far a job is, as phrases. */
 export function phrases(job) {
@@ -34,7 +34,7 @@ export function fill(bar, job) {
 
 /** The line about a collection's newest job that is underway. It lies over the page, so that no picture moves. */
 export class JobLine {
-  /** `changed(collection)` is called when a job has begun or has another state. */
+  /** `changed(collection)` is called when a job has begun or has another state. It promises that collection. */
   constructor(root, changed) {
     Object.assign(this, { root, changed, collection: null, before: null });
     document.addEventListener('visibilitychange', () => this.#ask());
@@ -68,13 +68,15 @@ export class JobLine {
     if (jobs) this.#compare(jobs);
   }
 
-  #compare(jobs) {
+  async #compare(jobs) {
     const { before } = this;
     this.before = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
     const changed = before ? jobs.filter(({ job_id: id, state }) => before.get(id) !== state) : [];
-    if (changed.length) this.changed(this.collection);
+    const info = changed.length && await this.changed(this.collection);
     const added = changed.find(({ vector, state }) => vector && state === 'done');
-    if (added) say(`${added.vector} has seen all pictures, and is the default now.`, { shown: true });
+    if (!added) return;
+    const isRegions = info?.vectors?.some(({ name, regions }) => regions && name === added.vector);
+    say(isRegions ? 'All pictures have regions now: things are found inside them.' : `${added.vector} has seen all pictures, and is the default now.`, { shown: true });
   }
 }
 

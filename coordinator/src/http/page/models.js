@@ -2,7 +2,9 @@
 import { el, inWords, plural } from './ui.js';
 
 /** The switch between the models; null if the collection has only one. `choose(models)` searches again. */
-export function modelSwitch({ vectors = [] } = {}, { models, answer }, choose) {
+export function modelSwitch(info, { models, answer }, choose) {
+  // Regions cannot be chosen: searches use those of their model.
+  const vectors = info?.vectors?.filter(({ regions }) => !regions) ?? [];
   if (vectors.length < 2) return null;
   const options = new Map(vectors.map(({ name }) => [name, name]));
   const together = vectors.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
@@ -23,10 +25,11 @@ const noWords = (names) => `${inWords(names)} ${names.length === 1 ? 'takes' : '
 export const whyNot = ({ models, text }, { reason, message }) => (text && reason === 'NO_ENCODER' ? `${noWords(models)}, so another model has searched.` : message);
 
 /** What the models of an answer have left out; else empty. */
-export function leftOut({ models, answer: { vectors = [], unseen_count: unseen } }) {
+export function leftOut({ models, answer: { vectors = [], unseen_count: unseen, without_regions_count: whole } }) {
   const wordless = vectors.length ? models.filter((name) => !vectors.includes(name)) : [];
   return [
     unseen > 0 && `${vectors.length === 1 ? vectors[0] : 'One of the models'} has not seen ${plural(unseen, 'picture')} yet.`,
+    whole > 0 && `The regions of ${plural(whole, 'picture')} are not there yet.`,
     wordless.length > 0 && `${noWords(wordless)}.`,
   ].filter(Boolean).join(' ');
 }

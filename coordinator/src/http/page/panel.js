@@ -90,7 +90,7 @@ function framed(panel, { query, image, part }, changed) {
     changed(to);
   });
   frame.set(part);
-  // Scripts cannot crop pictures of other web sites.
+  // The server needs a thumbnail to crop a stored picture.
   if (image.foreign) picture.classList.add('still');
   return [picture, el('p', { className: 'acts part' }, !image.foreign && el('span', {}, 'Drag the corners to what matters'), whole)];
 }
@@ -136,12 +136,16 @@ export function showSum(state, shown, end, info = {}) {
   const { coverage, timings, unknown_words: unknown } = answer;
   const said = end ?? shown;
   const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
-  const found = said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
+  // Their scores are nearly 1, although most of such a picture may be quite different.
+  const located = answer.hits.filter((hit) => hit.located).length;
+  const ms = (seconds) => `${Math.max(1, Math.round(seconds * 1000))} ms`;
+  const look = timings?.second_look ? ` ${`(second look: ${ms(timings.second_look)})`.replaceAll(' ', '\u00a0')}` : '';
+  const found = located ? `Found in ${plural(located, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
   const about = [];
   if (!shown && alike) about.push('Untick the box to see what comes nearest.');
-  else if (shown && !said) about.push('These come nearest.');
+  else if (shown && !said && !located) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
-  else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${Math.max(1, Math.round(timings.total * 1000))} ms` : ''}`);
+  else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}${look}`);
   const { groups_asked: asked, groups_answered: answered } = coverage ?? {};
   if (answered < asked) about.push(`. Only ${answered} of ${asked} groups answered, so some may be missing.`);
   $('#sum').textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;

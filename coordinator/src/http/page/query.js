@@ -4,7 +4,9 @@ import { list, search } from './api.js';
 import { cutOut } from './crop.js';
 import { thumbnail } from './thumbnails.js';
 
+/** Files with more bytes are scaled down. The limit is lower with a frame, because each of its moves sends the picture again. */
 const LARGE = 4e6;
+const LARGE_IF_FRAMED = 3e5;
 /** Weight of a mark; the query has weight 1. */
 const WEIGHTS = { more: 1, less: -0.5 };
 /** Hits with at least this relevance match their query. The server sees to that, for every calibrated model. */
@@ -45,15 +47,20 @@ async function all(collection, options, signal) {
   return answer;
 }
 
+/** The query's picture as a part of a search. With a box, the server takes a second look, which finds the thing exactly. */
+async function target({ query: { like, file }, image, part, text, marks }) {
+  const box = part ? { box: [part.x, part.y, part.w, part.h] } : {};
+  if (!file) return { like, ...box };
+  if (!image || !(marks.length || text || file.size > (part ? LARGE_IF_FRAMED : LARGE))) return { picture: file, ...box };
+  return { picture: await cutOut(image, part), ...(part && { box: [0, 0, 1, 1] }) };
+}
+
 export async function answerTo(state, signal) {
-  const { collection, filter, query, image, part, text, marks, models, alike, distinct } = state;
+  const { collection, filter, query, text, marks, models, alike, distinct } = state;
   const narrowed = filter ? { filter } : {};
   if (!hasQuery(state)) return all(collection, narrowed, signal);
-  const file = query?.file;
-  const cut = image && (part || (file && (marks.length || text || file.size > LARGE)));
-  const picture = cut ? await cutOut(image, part) : file;
   const parts = [
-    picture ? { picture } : query && { like: query.like },
+    query && await target(state),
     text && { text },
     ...marks.map(({ id, way }) => ({ like: id, weight: WEIGHTS[way] })),
   ];

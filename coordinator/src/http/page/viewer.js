@@ -1,6 +1,7 @@
 // Shows one hit enlarged, next to the query.
 import { $, copy, el, readable } from './ui.js';
 import { drawn } from './crop.js';
+import { outline, whereIs } from './spot.js';
 import { details, originalOf, thumbnail } from './thumbnails.js';
 
 const fact = (name, text) => el('div', {}, el('dt', {}, name), el('dd', {}, text));
@@ -50,6 +51,7 @@ export class Viewer {
     const theirs = el('figure', { className: 'theirs' });
     if (small.missing) theirs.append(el('p', { className: 'nothing' }, 'This picture cannot be shown here.'));
     else theirs.append(el('img', { alt: id, src: small.image.src, referrerPolicy: 'no-referrer' }));
+    if (!small.missing) outline(theirs, hit, small.image);
     const pair = el('div', { className: 'pair' }, theirs);
     if (state.image) {
       const mine = drawn(state.image, state.part);
@@ -59,7 +61,7 @@ export class Viewer {
       pair.firstChild.style.flexGrow = mine.width / mine.height;
       theirs.style.flexGrow = 1.5 * (small.ratio ?? 1);
     }
-    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)));
+    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)));
     const sign = (text, title, onclick, disabled) => el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(this.closeButton, pair, el('div', { className: 'about' },
       el('div', {}, el('div', { className: 'name' }, el('h2', { id: 'viewer-name' }, id), el('button', { className: 'plain', 'aria-label': 'Copy the id', onclick: () => copy(id) }, 'Copy')), facts),

@@ -2,6 +2,7 @@
 import { $, el, readable } from './ui.js';
 import { nextRow, rowsBeside } from './rows.js';
 import { stepTo } from './arrow_keys.js';
+import { outline } from './spot.js';
 import { details, forgetWaiting, thumbnail } from './thumbnails.js';
 
 const AHEAD = 2.5;
@@ -204,6 +205,7 @@ export class Wall {
       this.tiles.set(hit.id, tile);
       entry.ready.then(() => entry.missing && this.#describe(tile, show, hit));
     }
+    if (tile.hit !== hit && !entry.missing) outline($('.show', tile), hit, entry.image);
     tile.hit = hit;
     const rating = hit.relevance ?? hit.score;
     if (tile.under !== this.under) this.#caption(tile, this.under);

@@ -30,7 +30,10 @@ fn values(document: &Value, schema: &Value) -> Vec<Value> {
         "integer" => vec![json!(1)],
         "number" => vec![json!(0.5)],
         "boolean" => vec![json!(true)],
-        "array" => values(document, &schema["items"]).into_iter().map(|item| json!([item])).collect(),
+        "array" => {
+            let length = schema["minItems"].as_u64().map_or(1, |least| least.max(1) as usize);
+            values(document, &schema["items"]).into_iter().map(|item| json!(vec![item; length])).collect()
+        }
         "object" => match schema["properties"].as_object() {
             Some(properties) => {
                 let each: Vec<_> = properties.iter().map(|(name, schema)| within(schema, name)).collect();

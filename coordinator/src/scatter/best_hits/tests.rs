@@ -16,7 +16,7 @@ fn images() -> impl Strategy<Value = Vec<GroupHit>> {
     let hit = |(i, (score, values, is_preferred)): (usize, (f32, Vec<String>, bool))| {
         let tags = (TAGS.to_owned(), AttributeValue { kind: Some(Kind::StringListValue(StringList { values })) });
         let preferred = is_preferred.then(|| (PREFERRED.to_owned(), AttributeValue::default()));
-        GroupHit { id: i.to_string(), score, attributes: [tags].into_iter().chain(preferred).collect() }
+        GroupHit { id: i.to_string(), score, attributes: [tags].into_iter().chain(preferred).collect(), r#box: None }
     };
     prop::collection::vec(image, 0..80).prop_map(move |all| all.into_iter().enumerate().map(hit).collect())
 }

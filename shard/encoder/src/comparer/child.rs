@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use omma_common::duplicates::relation::inverse;
 use omma_decode::{Decode, catch_panic};
-use omma_likeness::{Kind, Likeness, Picture, compare};
+use omma_likeness::{Kind, Likeness, Picture, compare, locate};
 use omma_proto::v1::{BoundingBox, CopyKind, Difference, Relation};
 use omma_sandbox::Work;
 use quick_cache::unsync::Cache;
@@ -18,19 +18,29 @@ const MAX_PIXELS: u64 = 512 * 1024;
 /// Pictures that a child keeps. One takes 150 KB, and a panorama 400.
 const CACHED: usize = 128;
 
+/// What is asked about a thumbnail and each candidate.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Look {
+    /// How they are related.
+    Compare,
+    /// Only whether the thumbnail is a part of the candidate, which is quicker, and finds smaller parts.
+    Locate,
+}
+
 /// The file beside it has all thumbnails, one after the other.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
+    look: Look,
     bytes: usize,
     /// The bytes of each, and whether it is the first of its pair.
     candidates: Vec<(usize, bool)>,
 }
 
 impl Request {
-    pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate]) -> (Self, Vec<u8>) {
+    pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate], look: Look) -> (Self, Vec<u8>) {
         let files: Vec<&[u8]> = [thumbnail].into_iter().chain(candidates.iter().map(|c| &c.thumbnail[..])).collect();
         let candidates = candidates.iter().map(|candidate| (candidate.thumbnail.len(), candidate.is_first)).collect();
-        (Self { bytes: thumbnail.len(), candidates }, files.concat())
+        (Self { look, bytes: thumbnail.len(), candidates }, files.concat())
     }
 }
 
@@ -68,6 +78,12 @@ impl From<Likeness> for Reply {
 }
 
 impl Reply {
+    /// The first picture lies in this box of the second.
+    fn of_part([left, top, width, height]: [f32; 4]) -> Self {
+        let (kind, transform) = (CopyKind::PartOf, [width, 0.0, 0.0, height, left, top]);
+        Self { kind, is_whole: false, is_edited: [false; 2], transform, differences: Vec::new(), agreement: 1.0 }
+    }
+
     /// `None` if the reply makes no sense.
     pub(super) fn checked(mut self) -> Option<Comparison> {
         let (back, is_part) = (inverse(self.transform)?, self.kind == CopyKind::PartOf);
@@ -112,18 +128,26 @@ impl Work for Compare {
     }
 
     fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Reply, Vec<u8>) {
-        let own = file.split_off(..request.bytes).and_then(|thumbnail| self.picture(thumbnail));
+        let own = file.split_off(..request.bytes).and_then(|thumbnail| self.picture(thumbnail, request.look));
         let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
             let (thumbnail, own) = (file.split_off(..bytes)?, own.as_ref()?);
-            let other = self.picture(thumbnail)?;
-            catch_panic(|| if is_first { compare(&other, own) } else { compare(own, &other) })?.map(Reply::from)
+            let other = self.picture(thumbnail, request.look)?;
+            catch_panic(|| match request.look {
+                Look::Compare if is_first => compare(&other, own).map(Reply::from),
+                Look::Compare => compare(own, &other).map(Reply::from),
+                Look::Locate => locate(own, &other).map(Reply::of_part),
+            })?
         });
         (replies.collect(), Vec::new())
     }
 }
 
 impl Compare {
-    fn picture(&mut self, thumbnail: &[u8]) -> Option<Arc<Picture>> {
+    fn picture(&mut self, thumbnail: &[u8], look: Look) -> Option<Arc<Picture>> {
+        // Hits seldom come again, and locating adds much to the memory of a picture.
+        if matches!(look, Look::Locate) {
+            return picture(thumbnail).map(Arc::new);
+        }
         let hash = blake3::hash(thumbnail);
         self.0.get(&hash).cloned().unwrap_or_else(|| {
             let decoded = picture(thumbnail).map(Arc::new);

@@ -1,17 +1,21 @@
 //! A child process that decodes pictures, and the checks of what it answers: a picture may have taken it over.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use image::RgbImage;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
+use omma_common::limits::MAX_REGIONS;
 use omma_common::log_limit::{LogLimit, LogPermit};
-use omma_decode::{Decode, DecodeError, Facts, catch_panic, load_libheif};
+use omma_decode::{Decode, DecodeError, Facts, Picture, catch_panic, load_libheif};
 use omma_resize::Resizer;
 use omma_sandbox::{Clock, Failure, Sandbox, Task, Work};
 use serde::{Deserialize, Serialize};
 
-use super::preprocess::Preprocessing;
+use super::framing::{Framing, View, Window, is_blank, shorter_side};
+use super::preprocess::{Preprocessing, full_size};
 use super::{named_colours, thumbnail};
 use crate::error::{late, not_decoded};
 use crate::pipeline::Encoded;
@@ -24,13 +28,33 @@ const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 pub(crate) struct Request {
     pub(crate) max_pixels: u64,
     /// One for each model.
-    pub(crate) preprocessings: Vec<Preprocessing>,
+    pub(crate) models: Vec<(Preprocessing, Framing)>,
+    pub(crate) options: Options,
+}
+
+/// What is wanted of a picture, whatever the models.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Options {
+    /// Only this part counts as the picture.
+    pub(crate) crop: Option<Window>,
     pub(crate) thumbnail: bool,
 }
 
-/// The bytes beside it are the pixels for each model, and then the thumbnail.
+/// The input for one run of a model.
+pub(crate) struct Input {
+    /// The model's position in the request.
+    pub(crate) model: usize,
+    pub(crate) view: View,
+    pub(crate) numbers: Vec<f32>,
+}
+
+/// The bytes beside it are the pixels of each view that is shown, and then the thumbnail.
 #[derive(Serialize, Deserialize)]
 struct Reply {
+    /// The picture's width and height, from which its views follow.
+    size: (u32, u32),
+    /// For each view of each model, whether it shows something.
+    is_shown: Vec<bool>,
     colours: Vec<String>,
     facts: Facts,
 }
@@ -55,27 +79,41 @@ impl Decoder {
         Ok(())
     }
 
-    /// Each model's input for a picture, and the answer without embeddings. `reserve`: see [`Task::reserve`]. Blocks.
+    /// The inputs of the models for a picture, and the answer without embeddings. `reserve`: see [`Task::reserve`]. Blocks.
     pub(crate) fn prepare(
         &mut self,
         request: &Request,
         file: &[u8],
         deadline: Deadline,
         reserve: &mut dyn FnMut(u64) -> Option<u64>,
-    ) -> Result<(Vec<Vec<f32>>, Encoded), ApiError> {
-        let input_bytes: usize = request.preprocessings.iter().map(Preprocessing::bytes).sum();
+    ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
+        let input_bytes: usize = request.models.iter().map(|(steps, _)| MAX_REGIONS * steps.bytes()).sum();
         let (time_limit, deadline) = (self.time_limit, deadline.instant().into_std());
-        let max_reply_bytes = (input_bytes + if request.thumbnail { MAX_THUMBNAIL_BYTES } else { 0 }) as u64;
+        let max_reply_bytes = (input_bytes + if request.options.thumbnail { MAX_THUMBNAIL_BYTES } else { 0 }) as u64;
         let task = Task { request, file, is_same_file: false, time_limit, deadline, max_reply_bytes, reserve };
         let (reply, bytes) = self.sandbox.run(task).map_err(|failure| failed(failure, time_limit))?;
-        let Reply { colours, facts } = reply.map_err(not_decoded)?;
-        let too_short = || failed(Failure::Crashed("its answer is too short".to_owned()), time_limit);
+        let Reply { size, is_shown, colours, facts } = reply.map_err(not_decoded)?;
         let mut rest = &bytes[..];
-        let input = |steps: &Preprocessing| rest.split_off(..steps.bytes()).map(|pixels| steps.normalise(pixels));
-        let inputs = request.preprocessings.iter().map(input).collect::<Option<_>>().ok_or_else(too_short)?;
+        let inputs = inputs(request, size, is_shown, &mut rest).filter(|_| rest.len() <= MAX_THUMBNAIL_BYTES);
+        let inputs =
+            inputs.ok_or_else(|| failed(Failure::Crashed("its answer makes no sense".to_owned()), time_limit))?;
         let (colours, file_attributes) = (named_colours::known(&colours), file_attributes::from_json(&facts));
         Ok((inputs, Encoded { thumbnail: rest.to_vec().into(), colours, file_attributes, ..Encoded::default() }))
     }
+}
+
+/// Takes the pixels of the shown views from `bytes`. `None` if they are missing, or a model would lack a view that it needs.
+fn inputs(request: &Request, size: (u32, u32), is_shown: Vec<bool>, bytes: &mut &[u8]) -> Option<VecDeque<Input>> {
+    let (mut inputs, mut is_shown) = (VecDeque::new(), is_shown.into_iter());
+    for (model, (steps, framing)) in request.models.iter().enumerate() {
+        for view in framing.views(steps, size) {
+            if is_shown.next()? || !matches!(view, View::Part(_)) {
+                inputs.push_back(Input { model, view, numbers: steps.normalise(bytes.split_off(..steps.bytes())?) });
+            }
+        }
+        inputs.back().filter(|last| last.model == model)?;
+    }
+    Some(inputs)
 }
 
 fn failed(failure: Failure, time_limit: Duration) -> ApiError {
@@ -136,23 +174,61 @@ impl Prepare {
         reserve: &mut dyn FnMut(u64),
         bytes: &mut Vec<u8>,
     ) -> Result<Reply, DecodeError> {
+        let Options { crop, thumbnail } = request.options;
+        let side = |(steps, framing): &(Preprocessing, Framing)| steps.min_side() as f32 / framing.least_side();
         // Also without a thumbnail, so that the same file always gives the same embedding.
-        let needed = request.preprocessings.iter().map(Preprocessing::min_side).fold(thumbnail::SHORT_SIDE, u32::max);
+        let needed = request.models.iter().map(side).fold(thumbnail::SHORT_SIDE as f32, f32::max);
+        let needed = (needed / crop.map_or(1.0, shorter_side)) as u32;
         let reserve = &mut |bytes| {
             reserve(bytes);
             Ok(())
         };
         let picture = Decode { max_pixels: request.max_pixels, needed, page: 0, reserve }.run(file)?;
-        for steps in &request.preprocessings {
-            bytes.extend(steps.pixels(&picture, &mut self.0).map_err(not_prepared)?);
+        // A file is no thumbnail of its part.
+        let (picture, file) = match crop {
+            Some(window) => (cropped(picture, window), &[][..]),
+            None => (picture, file),
+        };
+        let (size, mut is_shown) = (full_size(&picture), Vec::new());
+        for (steps, framing) in &request.models {
+            let (views, before) = (framing.views(steps, size), bytes.len());
+            for (position, view) in views.iter().enumerate() {
+                let pixels = steps.pixels(&picture, *view, &mut self.0).map_err(not_prepared)?;
+                // Without any embedding, the image would count as one that the model has not seen.
+                let is_needed =
+                    !matches!(view, View::Part(_)) || (position + 1 == views.len() && bytes.len() == before);
+                let shows = is_needed || !is_blank(&pixels, steps.output().map_or(1, |(width, _)| width as usize));
+                is_shown.push(shows);
+                bytes.extend_from_slice(if shows { &pixels } else { &[] });
+            }
         }
         let (pixels, profile) = (&picture.pixels, picture.colours.as_ref());
-        if request.thumbnail {
+        if thumbnail {
             bytes.extend(thumbnail::thumbnail(file, pixels, profile, &mut self.0).map_err(not_prepared)?);
         }
         let colours = named_colours::dominant(pixels, profile).into_iter().map(str::to_owned).collect();
-        Ok(Reply { colours, facts: picture.facts })
+        Ok(Reply { size, is_shown, colours, facts: picture.facts })
     }
+}
+
+/// A part of a picture, of at least one pixel. It takes no further memory.
+fn cropped(picture: Picture, [left, top, across, down]: Window) -> Picture {
+    let span = |start: f32, length: f32, side: u32| {
+        let first = ((start * side as f32).round() as u32).min(side.saturating_sub(1));
+        (first as usize, ((length * side as f32).round() as u32).min(side - first).max(1))
+    };
+    let (stride, (x, width), (y, height)) = (
+        3 * picture.pixels.width() as usize,
+        span(left, across, picture.pixels.width()),
+        span(top, down, picture.pixels.height()),
+    );
+    let (mut bytes, row_bytes) = (picture.pixels.into_raw(), 3 * width as usize);
+    for row in 0..height as usize {
+        let from = (y + row) * stride + 3 * x;
+        bytes.copy_within(from..from + row_bytes, row * row_bytes);
+    }
+    bytes.truncate(row_bytes * height as usize);
+    Picture { pixels: RgbImage::from_raw(width, height, bytes).unwrap_or_default(), extent: None, ..picture }
 }
 
 fn not_prepared(reason: String) -> DecodeError {

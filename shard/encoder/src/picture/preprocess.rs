@@ -10,6 +10,7 @@ use omma_decode::{Extent, Picture};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use serde::{Deserialize, Serialize};
 
+use super::framing::View;
 use super::single_colour;
 
 /// A resizer's buffers are freed after use if they are larger than this.
@@ -90,6 +91,12 @@ impl Axis {
         Self { start, length, offset, visible }
     }
 
+    /// Squashes a part of the source, in fractions of it, into the output.
+    fn squashed(source: u32, start: f32, length: f32, output: u32) -> Self {
+        let [start, length] = [start, length.min(1.0 - start)].map(|fraction| f64::from(fraction) * f64::from(source));
+        Self { start, length: length.min(f64::from(source) - start), offset: 0, visible: output }
+    }
+
     /// Adapts to a source whose sides are divided by `divisor` and that begins at `start`.
     fn reduced(self, divisor: u32, start: f64) -> Self {
         let divisor = f64::from(divisor);
@@ -163,18 +170,26 @@ impl Preprocessing {
         self.output().map_or(0, |(width, height)| 3 * width as usize * height as usize)
     }
 
-    /// Returns the pixels that the model sees of a picture, three bytes each, in sRGB. `resizer` keeps its buffers between
+    /// Returns the pixels of a view of a picture, three bytes each, in sRGB. `resizer` keeps its buffers between
     /// calls.
     ///
     /// # Errors
     /// None for a picture with pixels and a configuration that has an [output](Preprocessing::output) size; the message
     /// is the resizer's.
-    pub(crate) fn pixels(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+    pub(crate) fn pixels(&self, picture: &Picture, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
         let (width, height) = self.output().ok_or("the output size depends on the picture")?;
-        let whole = picture.extent.map_or(picture.pixels.dimensions(), |extent| extent.size);
-        let (resized_width, resized_height) = self.resized(whole.0, whole.1);
-        let mut x = Axis::new(whole.0, resized_width, width);
-        let mut y = Axis::new(whole.1, resized_height, height);
+        let whole = full_size(picture);
+        let squashed = |[left, top, across, down]: [f32; 4]| {
+            (Axis::squashed(whole.0, left, across, width), Axis::squashed(whole.1, top, down, height))
+        };
+        let (mut x, mut y) = match view {
+            View::Published => {
+                let (resized_width, resized_height) = self.resized(whole.0, whole.1);
+                (Axis::new(whole.0, resized_width, width), Axis::new(whole.1, resized_height, height))
+            }
+            View::Squashed => squashed([0.0, 0.0, 1.0, 1.0]),
+            View::Part(window) => squashed(window),
+        };
         if let Some(Extent { divisor, start, .. }) = picture.extent {
             (x, y) = (x.reduced(divisor, start.0), y.reduced(divisor, start.1));
         }
@@ -226,11 +241,17 @@ impl Preprocessing {
     }
 }
 
+/// Width and height of a picture, even if it was decoded at a reduced size.
+pub(crate) fn full_size(picture: &Picture) -> (u32, u32) {
+    picture.extent.map_or(picture.pixels.dimensions(), |extent| extent.size)
+}
+
 /// Sharpens a picture that was decoded at a reduced size, in which squares of pixels became their means.
 fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
     const ONE: i32 = 1 << 16;
     // The fewer reduced pixels there are per output pixel, the more of the blur remains.
-    let part = |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).powi(2) * f64::from(ONE)) as i32;
+    let part =
+        |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(ONE)) as i32;
     let (across, down, width) = (part(x), part(y), 3 * x.visible as usize);
     let before = pixels.to_vec();
     let rows: Vec<&[u8]> = before.chunks_exact(width).collect();
@@ -268,101 +289,4 @@ impl Filter {
 }
 
 #[cfg(test)]
-mod tests {
-    use image::Rgb;
-    use image::metadata::Orientation;
-    use proptest::prelude::*;
-
-    use super::*;
-
-    impl Preprocessing {
-        fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
-            self.pixels(picture, resizer).map(|pixels| self.normalise(&pixels))
-        }
-    }
-
-    fn whole(pixels: RgbImage) -> Picture {
-        Picture { pixels, colours: None, facts: Default::default(), extent: None }
-    }
-
-    /// Compares a smooth picture with the means of its squares of 4 x 4 pixels.
-    #[test]
-    fn a_reduced_size_gives_nearly_the_same_numbers() {
-        let value = |x: f32, y: f32| (128.0 + 60.0 * (x / 17.0).sin() + 50.0 * (y / 23.0 + x / 41.0).cos()) as u8;
-        let picture = RgbImage::from_fn(402, 301, |x, y| Rgb([value(x as f32, y as f32); 3]));
-        let mean = |x: u32, y: u32| {
-            let square = (0..16).map(|n| (4 * x + n % 4, 4 * y + n / 4)).filter(|(x, y)| *x < 402 && *y < 301);
-            let values: Vec<u32> = square.map(|(x, y)| picture.get_pixel(x, y)[0].into()).collect();
-            (values.iter().sum::<u32>() / values.len() as u32) as u8
-        };
-        let pixels = RgbImage::from_fn(101, 76, |x, y| Rgb([mean(x, y); 3]));
-        let part = Picture {
-            pixels,
-            colours: None,
-            facts: Default::default(),
-            extent: Some(Extent::new((402, 301), 4, Orientation::NoTransforms)),
-        };
-        let p = plain(Some(Resize::ShortestEdge(64)), Some((56, 56)));
-        let [part, all] = [&part, &whole(picture)].map(|picture| p.apply(picture, &mut Resizer::new()).unwrap());
-        let difference = part.iter().zip(&all).map(|(a, b)| (a - b).abs()).fold(0.0, f32::max);
-        assert!(difference <= 3.0, "{difference}");
-    }
-
-    fn plain(resize: Option<Resize>, crop: Option<(u32, u32)>) -> Preprocessing {
-        Preprocessing { resize, filter: Filter::Bicubic, crop, factor: 1.0, mean: [0.0; 3], std: [1.0; 3] }
-    }
-
-    #[test]
-    fn crops_the_middle_and_pads_with_black() {
-        let picture = RgbImage::from_fn(4, 2, |x, y| Rgb([(10 * y + x) as u8, 100, 200]));
-        let numbers = plain(None, Some((2, 4))).apply(&whole(picture), &mut Resizer::new()).unwrap();
-        assert_eq!(numbers[..8], [0.0, 0.0, 1.0, 2.0, 11.0, 12.0, 0.0, 0.0]);
-        assert_eq!(numbers[8..16], [0.0, 0.0, 100.0, 100.0, 100.0, 100.0, 0.0, 0.0]);
-    }
-
-    #[test]
-    fn normalises_each_channel() {
-        let picture = RgbImage::from_fn(2, 1, |x, _| Rgb([[0, 127, 255], [99; 3]][x as usize]));
-        let mut p = plain(None, Some((2, 1)));
-        (p.factor, p.mean, p.std) = (1.0 / 255.0, [0.5; 3], [0.5, 0.25, 0.5]);
-        let numbers = p.apply(&whole(picture), &mut Resizer::new()).unwrap();
-        assert!((numbers[0] + 1.0).abs() < 1e-6 && (numbers[4] - 1.0).abs() < 1e-6);
-        assert!((f64::from(numbers[2]) - (127.0 / 255.0 - 0.5) / 0.25).abs() < 1e-6);
-    }
-
-    #[test]
-    fn the_shorter_side_determines_the_size() {
-        let p = plain(Some(Resize::ShortestEdge(256)), Some((224, 224)));
-        assert_eq!(p.resized(640, 480), (341, 256));
-        assert_eq!(p.resized(480, 640), (256, 341));
-        assert_eq!(p.resized(1, 20_000), (256, 5_120_000));
-    }
-
-    #[test]
-    fn spaces_differ_if_any_setting_differs() {
-        let base = plain(Some(Resize::ShortestEdge(256)), Some((224, 224)));
-        let mut other = base.clone();
-        other.std[2] = 1.0000001;
-        assert_ne!(base.canonical(), other.canonical());
-        assert_eq!(base.canonical(), base.clone().canonical());
-    }
-
-    proptest! {
-        /// For any size of picture, resize and crop, the output has the right length, and its values lie between black
-        /// and white.
-        #[test]
-        fn the_output_has_the_expected_size(
-            (width, height) in (1u32..300, 1u32..300), edge in 1u32..64, (w, h) in (1u32..64, 1u32..64), filter in 0u64..6,
-            exact: bool, resize: bool,
-        ) {
-            let how = if exact { Resize::Exact { width: edge, height: edge } } else { Resize::ShortestEdge(edge) };
-            let mut p = plain(resize.then_some(how), Some((w, h)));
-            p.filter = Filter::from_pillow(filter).unwrap();
-            let numbers = p.apply(&whole(RgbImage::from_pixel(width, height, Rgb([77; 3]))), &mut Resizer::new()).unwrap();
-            prop_assert_eq!(numbers.len(), (3 * w * h) as usize);
-            // A single colour remains one with every filter, and is darkened.
-            prop_assert!(numbers.iter().all(|&x| x == 30.0 || x == 0.0));
-            prop_assert!(numbers.contains(&30.0));
-        }
-    }
-}
+mod tests;

@@ -146,7 +146,9 @@ impl ModelQueue {
 
     fn infer(&self, session: &mut dyn Infer, mut batch: Vec<Decoded>) {
         let start = Instant::now();
-        let input = |job: &mut Decoded| std::mem::take(&mut job.inputs[job.encoded.embeddings.len()]);
+        let input = |job: &mut Decoded| {
+            job.inputs.front_mut().map(|next| std::mem::take(&mut next.numbers)).unwrap_or_default()
+        };
         let joined: Vec<f32> = match batch.as_mut_slice() {
             [one] => input(one),
             many => many.iter_mut().map(input).collect::<Vec<_>>().concat(),
@@ -154,7 +156,14 @@ impl ModelQueue {
         let result = catch_unwind(AssertUnwindSafe(|| session.run(&joined, batch.len())))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let end = Instant::now();
-        self.wait_estimate.inferred((end - start) / u32::try_from(batch.len()).unwrap_or(1));
+        let (share, mut finished) = ((end - start) / u32::try_from(batch.len()).unwrap_or(1), 0);
+        for job in &mut batch {
+            job.spent += share;
+            if job.is_last_run_of_model() {
+                self.wait_estimate.inferred(std::mem::take(&mut job.spent));
+                finished += 1;
+            }
+        }
         let vectors = match result {
             Ok(vectors) => vectors,
             Err(problem) => {
@@ -164,7 +173,7 @@ impl ModelQueue {
         };
         for counters in [&self.counters, &self.pipeline.counters] {
             counters.batches.fetch_add(1, Ordering::Relaxed);
-            counters.images.fetch_add(batch.len() as u64, Ordering::Relaxed);
+            counters.images.fetch_add(finished, Ordering::Relaxed);
         }
         // The times of jobs only say how busy the cores are.
         let is_timed = self.pipeline.purpose == Purpose::Requests;
@@ -176,14 +185,13 @@ impl ModelQueue {
         for (mut job, mut embedding) in batch.into_iter().zip(vectors) {
             job.ticket.trace.interval("inference queue", job.queued_at, start, &[]);
             job.ticket.trace.interval("inference", start, end, &[("pictures", pictures)]);
-            if let Err(problem) = normalise(&mut embedding, self.setup.dimension) {
+            if let Err(problem) = normalise(&mut embedding, self.setup.dimension).and_then(|()| job.add(embedding)) {
                 job.ticket.answer(Err(ApiError::new(Reason::Internal, format!("the model's output {problem}"))));
                 continue;
             }
             job.encoded.queue += start.saturating_duration_since(job.queued_at);
             job.encoded.inference += end - start;
-            job.encoded.embeddings.push(embedding);
-            if is_timed && job.encoded.embeddings.len() == job.inputs.len() {
+            if is_timed && job.inputs.is_empty() {
                 ENCODER_QUEUE_SECONDS.observe_duration(job.encoded.queue);
             }
             Decoded { queued_at: end, ..job }.pass_on();

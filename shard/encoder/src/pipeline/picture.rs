@@ -1,12 +1,15 @@
 //! The pictures in the queues of the pipeline, and their callers.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::telemetry::TracePoint;
+use omma_common::vector::{InvalidVector, normalise};
+use omma_common::{boxes, regions};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::Encoded;
@@ -14,6 +17,15 @@ use super::fair_queue::Flow;
 use super::model_queue::ModelQueue;
 use super::work::Shared;
 use crate::error::late;
+use crate::picture::decoder::{Input, Options};
+use crate::picture::framing::{Framing, SQUASHED_SHARE, View};
+
+/// What a caller wants of a picture.
+pub(crate) struct Order {
+    /// One for each model.
+    pub(crate) framings: Vec<Framing>,
+    pub(crate) options: Options,
+}
 
 /// The request for one picture, through which its caller is answered.
 pub(super) struct Ticket {
@@ -24,8 +36,7 @@ pub(super) struct Ticket {
     pub(super) models: Vec<Arc<ModelQueue>>,
     pub(super) answer: oneshot::Sender<Result<Encoded, ApiError>>,
     pub(super) deadline: Deadline,
-    /// Whether a thumbnail is requested.
-    pub(super) thumbnail: bool,
+    pub(super) order: Order,
     pub(super) trace: TracePoint,
     pub(super) _permit: OwnedSemaphorePermit,
 }
@@ -40,9 +51,11 @@ pub(super) struct Undecoded {
 
 /// A picture that waits for inference.
 pub(super) struct Decoded {
-    /// The input of each model; empty once it is used.
-    pub(super) inputs: Vec<Vec<f32>>,
-    /// The answer, with the embeddings of the models so far.
+    /// The runs that are left. Each waits for its turn, so that a picture with many does not hold up others.
+    pub(super) inputs: VecDeque<Input>,
+    /// Its share of the time of the current model's runs so far.
+    pub(super) spent: Duration,
+    /// The answer, with the embeddings so far.
     pub(super) encoded: Encoded,
     pub(super) ticket: Ticket,
     pub(super) queued_at: Instant,
@@ -59,9 +72,29 @@ impl Drop for Turn {
 }
 
 impl Decoded {
-    /// Queues the picture for its next model, or answers if there is none.
+    /// Whether the first input is the last one for its model.
+    pub(super) fn is_last_run_of_model(&self) -> bool {
+        self.inputs.get(1).map(|next| next.model) != self.inputs.front().map(|first| first.model)
+    }
+
+    /// Adds the `embedding`, of unit length, that the first input has got.
+    pub(super) fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
+        let Some(Input { model, view, .. }) = self.inputs.pop_front() else { return Ok(()) };
+        let numbers = &mut self.encoded.embeddings[model];
+        match view {
+            View::Published => *numbers = embedding,
+            View::Part(window) => regions::push(numbers, boxes::from_array(window), &embedding),
+            View::Squashed => {
+                numbers.iter_mut().zip(&embedding).for_each(|(sum, new)| *sum += SQUASHED_SHARE * (new - *sum));
+                normalise(numbers, embedding.len())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues the picture for its next run, or answers if there is none.
     pub(super) fn pass_on(self) {
-        match self.ticket.models.get(self.encoded.embeddings.len()).cloned() {
+        match self.inputs.front().map(|input| Arc::clone(&self.ticket.models[input.model])) {
             Some(model) => model.waiting.push(self.ticket.flow, self),
             None => self.ticket.answer(Ok(self.encoded)),
         }

@@ -12,6 +12,10 @@ use crate::picture::preprocess::{Filter, Preprocessing, Resize};
 
 mod several_models;
 
+fn published(models: usize, thumbnail: bool) -> Order {
+    Order { framings: vec![crate::Framing::Published; models], options: crate::Options { crop: None, thumbnail } }
+}
+
 /// Answers `[mean of the picture, 1]`, after a pause; remembers the sizes of its batches.
 #[derive(Clone, Default)]
 struct Mean {
@@ -79,7 +83,7 @@ impl std::ops::Deref for WithModel {
 
 impl WithModel {
     async fn encode(&self, picture: Bytes, flow: Flow, deadline: Deadline) -> Result<Encoded, ApiError> {
-        self.pipeline.encode(picture, vec![self.model.queue.clone()], flow, deadline, false).await
+        self.pipeline.encode(picture, vec![self.model.queue.clone()], flow, deadline, published(1, false)).await
     }
 
     fn undecoded(&self) -> usize {

@@ -24,7 +24,7 @@ impl WaitEstimate {
         update(&self.decode_nanos, took);
     }
 
-    /// Records the inference time of one picture: its share of the batch.
+    /// Records the inference time of one picture: its share of the batches of all its views.
     pub(crate) fn inferred(&self, took: Duration) {
         update(&self.infer_nanos, took);
     }

@@ -1,5 +1,6 @@
 //! The loop of the threads that decode. Each has a child process for that.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -14,7 +15,7 @@ use super::picture::{Decoded, Ticket, Turn, Undecoded};
 use super::{Encoded, Purpose};
 use crate::error::no_thread;
 use crate::metrics::DECODE_SECONDS;
-use crate::picture::decoder::{Decoder, Request};
+use crate::picture::decoder::{Decoder, Input, Request};
 use crate::{EncoderConfig, os};
 
 /// State that the threads of a pipeline share.
@@ -61,24 +62,26 @@ impl Shared {
                         DECODE_SECONDS.observe_duration(decode);
                     }
                     let _turn = ticket.models.iter().any(|model| model.setup.shared_cores).then_some(turn);
-                    let encoded = Encoded { decode, queue, ..encoded };
-                    Decoded { inputs, encoded, ticket, queued_at: end, _turn }.pass_on();
+                    let encoded =
+                        Encoded { decode, queue, embeddings: vec![Vec::new(); ticket.models.len()], ..encoded };
+                    Decoded { inputs, spent: Duration::ZERO, encoded, ticket, queued_at: end, _turn }.pass_on();
                 }
                 Err(error) => ticket.answer(Err(error)),
             }
         }
     }
 
-    /// Each model's input for a picture, and the answer without embeddings.
+    /// The inputs of the models for a picture, and the answer without embeddings.
     fn prepare(
         &self,
         decoder: &mut Decoder,
         file: &[u8],
         ticket: &Ticket,
-    ) -> Result<(Vec<Vec<f32>>, Encoded), ApiError> {
-        let preprocessings = ticket.models.iter().map(|model| model.setup.preprocessing.clone()).collect();
-        let request =
-            Request { max_pixels: self.config.max_picture_pixels, preprocessings, thumbnail: ticket.thumbnail };
+    ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
+        let models =
+            ticket.models.iter().map(|model| model.setup.preprocessing.clone()).zip(ticket.order.framings.clone());
+        let (max_pixels, options) = (self.config.max_picture_pixels, ticket.order.options);
+        let request = Request { max_pixels, models: models.collect(), options };
         let mut share = None;
         decoder.prepare(&request, file, ticket.deadline, &mut |bytes| {
             // First, since it could otherwise wait for the memory that it holds itself.

@@ -200,3 +200,31 @@ fn invalid_vectors_are_refused() {
     assert_eq!(index.search(&[1.0; 3], 1), Err(IndexError::Dimension { expected: DIMENSION, actual: 3 }));
     assert_eq!(index.search(&[f32::NAN; DIMENSION], 1), Err(IndexError::NotFinite));
 }
+
+#[test]
+fn a_key_with_several_vectors_is_found_once_even_if_a_checkpoint_ends_amid_them() {
+    const PER_KEY: usize = 20;
+    let (_, vectors) = filled(30 * PER_KEY);
+    let insert = |index: &LiveIndex, from: usize| {
+        let groups = vectors.chunks(PER_KEY).enumerate().skip(from);
+        groups.for_each(|(i, group)| index.insert_all(key(i), group.iter().map(Vec::as_slice)));
+    };
+    let before = LiveIndex::new(IndexConfig { expansion_search: 16, ..IndexConfig::new(DIMENSION) }).unwrap();
+    insert(&before, 0);
+    before.link(7 * PER_KEY + 3).unwrap();
+    let export = before.export();
+    let index = LiveIndex::restore(before.config().clone(), &export.bytes[..]).unwrap();
+    assert_eq!(export.watermark, key(7));
+    insert(&index, 7);
+    index.link(usize::MAX).unwrap();
+    assert_eq!(index.stats().graph, vectors.len());
+    (0..10).for_each(|i| index.remove(key(3 * i)));
+    for is_rebuilt in [false, true] {
+        for (i, vector) in vectors.iter().enumerate() {
+            let found: Vec<_> = index.search(vector, 20).unwrap().iter().map(|hit| hit.key).collect();
+            assert_eq!((found.len(), found.iter().collect::<HashSet<_>>().len()), (20, 20), "{is_rebuilt}");
+            assert_eq!(found[0] == key(i / PER_KEY), !(i / PER_KEY).is_multiple_of(3), "{is_rebuilt}");
+        }
+        assert!(index.rebuild(|| true).unwrap());
+    }
+}

@@ -13,7 +13,7 @@ proptest! {
             for _ in 0..count {
                 let embedding = [1.0, 1.0 / next as f32, 0.0];
                 assert!(rows.push(next * 7, &embedding));
-                assert!(!rows.push(next * 7, &embedding) && !rows.push(next, &embedding));
+                assert!(!rows.push(next, &embedding));
                 model.insert(next * 7, (embedding, false));
                 next += 1;
             }
@@ -26,9 +26,9 @@ proptest! {
         prop_assert_eq!(view.len(), model.len());
         prop_assert_eq!(rows.removed(), model.values().filter(|row| row.1).count());
         for (row, (key, (embedding, removed))) in model.iter().enumerate() {
-            prop_assert_eq!((view.find(*key), view.find(key + 1), view.key(row)), (Some(row), None, *key));
+            prop_assert_eq!((view.find(*key), view.find(key + 1).len(), view.key(row)), (row..row + 1, 0, *key));
             for mut from in [0, row / 2, row, row + 1, model.len()] {
-                prop_assert_eq!((view.find_from(&mut from, *key), from), (Some(row), row));
+                prop_assert_eq!((view.find_from(&mut from, *key), from), (row..row + 1, row));
             }
             prop_assert_eq!(view.is_removed(row), *removed);
             let near = view.embedding(row).iter().zip(embedding).all(|(a, b)| (a - b).abs() < 1e-4);
@@ -38,7 +38,7 @@ proptest! {
         for number in [|row: usize| row, |row| row + row / 3, |row| usize::MAX - row * row] {
             let mut finder = view.finder();
             for (row, (key, _)) in model.iter().enumerate().step_by(3) {
-                prop_assert_eq!((finder.find(number(row), *key), finder.find(number(row), *key + 1)), (Some(row), None));
+                prop_assert_eq!((finder.find(number(row), *key), finder.find(number(row), *key + 1).len()), (row..row + 1, 0));
             }
         }
         let mut next = view.len() / 3;

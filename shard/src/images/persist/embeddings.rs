@@ -1,5 +1,7 @@
 //! Reads embeddings from the state's table, and writes them.
 //!
+//! What a record has of one named vector is one value, even if that is several embeddings: see [`omma_common::regions`].
+//!
 //! An index takes keys in ascending order only. So an embedding that is added to a stored record gets the key of its own
 //! command, a *late key*. All others have the key of their record.
 
@@ -66,6 +68,8 @@ impl EmbeddingPlace {
         let own = digest::of_embedding(self, embedding);
         let change = if images > 0 { own } else { -own };
         vector.image_count = vector.image_count.saturating_add_signed(images);
+        let region_bytes = embedding.values.len().saturating_sub(vector.dimension as usize * size_of::<f32>());
+        vector.region_bytes = vector.region_bytes.saturating_add_signed(images * region_bytes as i64);
         digest::add(&mut vector.digest, change);
         digest::add(&mut collection.digest, change);
     }

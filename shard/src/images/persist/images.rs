@@ -3,7 +3,7 @@
 use omma_common::duplicates::marks;
 use omma_common::file_attributes;
 use omma_common::ids::FIRST_VECTOR;
-use omma_common::vector;
+use omma_common::{regions, vector};
 use omma_proto::internal::v1::{PutRecord, StoredCollection, StoredRecord};
 use omma_proto::v1::{Embedding, Image, NamedVector};
 
@@ -76,7 +76,8 @@ impl Images {
         let returned = |id| {
             let found = embeddings.get(&id).filter(|_| fields.embedding)?;
             let values = vector::from_bytes(&found.values).map_err(|e| damaged("embedding", e.to_string()));
-            Some(values.map(|values| Embedding { values }))
+            let dimension = collection.vectors.get(&id)?.dimension as usize;
+            values.map(|all| Some(Embedding { values: regions::whole(&all, dimension)?.to_vec() })).transpose()
         };
         let named = fields.names.iter().filter(|vector| vector.id != FIRST_VECTOR);
         let named = named.filter_map(|vector| Some(returned(vector.id)?.map(|found| (vector.name.clone(), found))));

@@ -1,8 +1,10 @@
 //! Finds the images that lack a named vector, for the job that fills it.
 
 use bytes::Bytes;
+use omma_common::file_attributes;
 use omma_common::ids::VectorId;
 use omma_common::slot::{SlotSet, slot_of};
+use omma_proto::v1::BoundingBox;
 
 use crate::group::state_machine::StateError;
 use crate::images::persist::embeddings::EmbeddingPlace;
@@ -25,6 +27,8 @@ pub struct StoredThumbnail {
     pub key: u64,
     /// Not empty.
     pub jpeg: Bytes,
+    /// Those that the sender of the picture has named.
+    pub boxes: Vec<BoundingBox>,
 }
 
 /// Some of the images that lack a vector.
@@ -70,13 +74,19 @@ impl ImageState {
             if found.thumbnails.len() >= most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
                 return Ok(Lacking { is_end: false, ..found });
             }
-            let (key, record) = entry?;
+            let (key, mut record) = entry?;
             found.cursor = key;
             if lacks(key, &record.id)? {
                 let jpeg = thumbnail(&table, uid, key)?;
                 bytes += jpeg.len();
                 found.passed_over += u64::from(jpeg.is_empty());
-                found.thumbnails.extend((!jpeg.is_empty()).then_some(StoredThumbnail { id: record.id, key, jpeg }));
+                let boxes = file_attributes::boxes(&file_attributes::split(&mut record.attributes));
+                found.thumbnails.extend((!jpeg.is_empty()).then_some(StoredThumbnail {
+                    id: record.id,
+                    key,
+                    jpeg,
+                    boxes,
+                }));
             }
         }
         // While slots move, the counts include the images of another group.

@@ -12,3 +12,4 @@ mod per_value;
 pub(super) mod ranking;
 pub mod recall;
 pub(super) mod record_cache;
+mod regions;

@@ -15,11 +15,12 @@ use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::slot::{SLOTS, SlotSet, slot_of};
 use omma_common::topk::{Ranked, TopK};
 use omma_proto::internal::v1::GroupHit;
-use omma_proto::v1::Filter;
+use omma_proto::v1::{BoundingBox, Filter};
 use prost::Message;
 
 use super::optimistic::CollectionView;
 use super::record_cache::CachedRecord;
+use super::regions::best_part;
 use crate::group::state_machine::StateError;
 use crate::images::colours::without_colours;
 use crate::images::persist::embeddings::EmbeddingPlace;
@@ -29,7 +30,7 @@ use crate::images::replica_data::ReplicaData;
 use crate::images::state::ImageState;
 use crate::images::vector_index::VectorIndex;
 use omma_index::attributes::Selection;
-use omma_index::{Candidate, SearchOptions, dot};
+use omma_index::{Candidate, SearchOptions};
 
 /// What a query compares with one named vector.
 #[derive(Debug, Clone)]
@@ -40,14 +41,16 @@ pub struct VectorTerm {
     pub embedding: Vec<f32>,
     /// Its part in the score of a query of several vectors, 0 to 1.
     pub weight: f32,
-    /// What counts in such a query as the score of an image that lacks the vector.
+    /// The usual score of unrelated images. In such a query, it is that of an image that lacks the vector.
     pub missing_score: f32,
+    /// The named vector with its regions, if these are compared too.
+    pub regions: Option<VectorId>,
 }
 
 impl VectorTerm {
     /// The only term of a query.
     pub fn alone(id: VectorId, embedding: &[f32]) -> [Self; 1] {
-        [Self { id, embedding: embedding.to_vec(), weight: 1.0, missing_score: 0.0 }]
+        [Self { id, embedding: embedding.to_vec(), weight: 1.0, missing_score: 0.0, regions: None }]
     }
 }
 
@@ -99,6 +102,8 @@ impl ImageState {
 pub(super) struct ScoredRecord {
     pub(super) key: RecordKey,
     pub(super) score: f32,
+    /// The part that has this score; `None`: the whole image.
+    pub(super) place: Option<BoundingBox>,
     pub(super) record: Arc<CachedRecord>,
 }
 
@@ -139,14 +144,21 @@ pub(super) struct NearestSearch<'a> {
 }
 
 impl NearestSearch<'_> {
-    /// The `k` best records by one vector, the nearest first. Asks the index for more and more candidates until they suffice.
-    pub(super) fn best(&mut self, term: &VectorTerm, k: usize) -> Result<Vec<ScoredRecord>, StateError> {
-        let Some(vector) = self.view.vector(term.id)? else { return Ok(Vec::new()) };
+    /// The `k` best records by one vector, the nearest first; those that score less than `least` may be missing. Asks the
+    /// index for more and more candidates until they suffice.
+    pub(super) fn nearest(
+        &mut self,
+        id: VectorId,
+        embedding: &[f32],
+        k: usize,
+        least: f32,
+    ) -> Result<Vec<ScoredRecord>, StateError> {
+        let Some(vector) = self.view.vector(id)? else { return Ok(Vec::new()) };
         let mut count = k;
         loop {
             (self.removals, self.raced) = (self.view.data.removals.now(), false);
-            let candidates = self.candidates(&vector, term, count)?;
-            if let Some(best) = self.rank(&vector, term, candidates, k)? {
+            let candidates = self.candidates(&vector, embedding, count)?;
+            if let Some(best) = self.rank((id, &vector), embedding, candidates, k, least)? {
                 return Ok(best);
             }
             let more = count.saturating_mul(4).max(16);
@@ -155,7 +167,7 @@ impl NearestSearch<'_> {
     }
 
     /// Up to `k` candidates from the index.
-    fn candidates(&self, vector: &VectorIndex, term: &VectorTerm, k: usize) -> Result<Candidates, StateError> {
+    fn candidates(&self, vector: &VectorIndex, embedding: &[f32], k: usize) -> Result<Candidates, StateError> {
         let (collection, ImageQuery { accuracy, filter, slots, .. }) = (&self.view.collection, *self.query);
         // The coordinator merges the best hits of all groups, and this group has only a part of the images: a hash
         // spreads them evenly over slots. While its index also has images of other slots, the size of that part is
@@ -163,7 +175,7 @@ impl NearestSearch<'_> {
         let slots = slots.filter(|_| self.view.only.is_none());
         let part = slots.map_or(1.0, |slots| slots.len() as f64 / f64::from(SLOTS));
         let options = SearchOptions { k, accuracy, corpus_share: part, allowed: None };
-        let search = |selection: Option<&Selection>| vector.search(&term.embedding, options, selection);
+        let search = |selection: Option<&Selection>| vector.search(embedding, options, selection);
         if let Some(filter) = filter {
             let selection = collection.attributes.read().select(filter);
             return Ok(Candidates { found: search(Some(&selection))?, asked: k, selection: Some(selection) });
@@ -187,10 +199,11 @@ impl NearestSearch<'_> {
     /// many of these are in slots that are not requested, or even the last one may be as good as a hit.
     fn rank(
         &mut self,
-        vector: &VectorIndex,
-        term: &VectorTerm,
+        (id, vector): (VectorId, &VectorIndex),
+        embedding: &[f32],
         candidates: Candidates,
         k: usize,
+        least: f32,
     ) -> Result<Option<Vec<ScoredRecord>>, StateError> {
         let CollectionView { data, collection, only, .. } = self.view;
         let (mut in_other_slots, mut errors_are_bounded) = (false, true);
@@ -200,11 +213,11 @@ impl NearestSearch<'_> {
         let last = candidates.iter().map(|candidate| candidate.score + candidate.error).reduce(f32::min);
         for candidate in candidates {
             // Skips candidates that cannot be among the best. One whose score equals the worst can be, by its id.
-            if errors_are_bounded && top.floor().is_some_and(|worst| candidate.score + candidate.error < worst) {
+            if errors_are_bounded && candidate.score + candidate.error < top.floor().unwrap_or(least).max(least) {
                 continue;
             }
             let key = vector.record_of(candidate.key);
-            let place = EmbeddingPlace { uid: collection.uid, vector: term.id, record: key };
+            let place = EmbeddingPlace { uid: collection.uid, vector: id, record: key };
             let Some(record) = data.record_reader.get(place, candidate.key)? else {
                 self.raced |= was_removed(data, candidate.key);
                 continue;
@@ -213,16 +226,16 @@ impl NearestSearch<'_> {
                 in_other_slots = true;
                 continue;
             }
-            let score = dot(&term.embedding, &record.embedding);
+            let Some((score, place)) = best_part(embedding, &record.embedding) else { continue };
             // The errors of 8-bit quantization have no strict bound. If one candidate exceeds its stated error, others of
             // this query may, too, and none is skipped any more.
             errors_are_bounded &= (score - candidate.score).abs() <= candidate.error + SUM_TOLERANCE;
-            top.push(ScoredRecord { key, score, record });
+            top.push(ScoredRecord { key, score, place, record });
         }
         self.raced |= selection.is_some_and(|selection| collection.attributes.read().has_lost_of(&selection));
         let needs_more = match top.floor() {
-            Some(worst) => count < MAX_TIED_CANDIDATES && last.is_some_and(|last| last >= worst),
-            None => in_other_slots,
+            Some(worst) => count < MAX_TIED_CANDIDATES && last.is_some_and(|last| last >= worst.max(least)),
+            None => in_other_slots && last.is_some_and(|last| last >= least),
         };
         Ok((is_all || !needs_more).then(|| top.into_sorted()))
     }
@@ -232,7 +245,7 @@ impl NearestSearch<'_> {
         let (data, collection) = (self.view.data, &self.view.collection);
         let (mut hits, mut bytes) = (Vec::with_capacity(best.len()), 0);
         let unchanged = data.removals.is_unchanged_since(self.removals);
-        for ScoredRecord { key, score, record: cached } in best {
+        for ScoredRecord { key, score, place, record: cached } in best {
             let mut attributes = BTreeMap::new();
             if self.query.attributes || !unchanged {
                 let Some(stored) = record(&data.table, collection.uid, key)? else {
@@ -248,7 +261,7 @@ impl NearestSearch<'_> {
                     attributes = stored.attributes;
                 }
             }
-            hits.push(GroupHit { id: cached.id.clone(), score, attributes });
+            hits.push(GroupHit { id: cached.id.clone(), score, attributes, r#box: place });
         }
         Ok(hits)
     }

@@ -4,12 +4,13 @@ use omma_common::ids::VectorId;
 use omma_common::topk::TopK;
 use omma_proto::internal::v1::GroupHit;
 
+use super::regions::best_part;
 use crate::group::state_machine::StateError;
 use crate::images::persist::embeddings::embeddings_from;
 use crate::images::persist::keys;
 use crate::images::persist::records::key_of;
 use crate::images::state::ImageState;
-use omma_index::{Candidate, dot};
+use omma_index::Candidate;
 
 /// A query and its answer.
 #[derive(Debug, Clone)]
@@ -55,8 +56,10 @@ impl ImageState {
                 return Ok(None);
             }
             let (key, embedding) = entry?;
-            if keys::index_of(key) <= answered.applied && embedding.len() == answered.query.len() {
-                top.push(Candidate { key, score: dot(&answered.query, &embedding), error: 0.0 });
+            if keys::index_of(key) <= answered.applied
+                && let Some((score, _)) = best_part(&answered.query, &embedding)
+            {
+                top.push(Candidate { key, score, error: 0.0 });
             }
         }
         let mut scores = Vec::with_capacity(answered.hits.len());

@@ -29,7 +29,7 @@ const TYPICAL_ENTRY_BYTES: usize = 1024;
 #[derive(Debug, PartialEq)]
 pub(in crate::images) struct CachedRecord {
     pub(in crate::images) id: String,
-    /// Unit length.
+    /// Of unit length; with those of its regions, if it has any.
     pub(in crate::images) embedding: Vec<f32>,
 }
 

@@ -10,7 +10,7 @@ use crate::images::persist::keys;
 use crate::images::{StoredThumbnail, VectorTerm};
 
 /// The vectors `ids` of a collection that has had those up to `last_id`. Callers supply vector 3.
-fn put_in(last_id: u32, ids: &[u32], records: Vec<PutRecord>) -> Command {
+pub(super) fn put_in(last_id: u32, ids: &[u32], records: Vec<PutRecord>) -> Command {
     let vector =
         |id: &u32| (*id, StoredVector { dimension: DIMENSION as u32, is_supplied: *id == 3, ..Default::default() });
     let vectors = Some(VectorSet { last_id, vectors: ids.iter().map(vector).collect() });
@@ -36,7 +36,7 @@ fn picture(id: &str, picture: u64, vectors: &[u32]) -> PutRecord {
 
 /// What a job makes of up to `most` images that lack vector 2.
 fn computed(state: &ImageState, most: usize) -> Vec<PutRecord> {
-    let compute = |StoredThumbnail { id, key, jpeg }| {
+    let compute = |StoredThumbnail { id, key, jpeg, .. }| {
         let embeddings = [(2, to_bytes(&embed(2, u64::from_le_bytes(jpeg[..].try_into().unwrap()))))].into();
         PutRecord { id, embeddings, amends: true, computed_from: key, ..PutRecord::default() }
     };
@@ -44,7 +44,7 @@ fn computed(state: &ImageState, most: usize) -> Vec<PutRecord> {
     state.lacking(UID, 2, &all, 0, most).unwrap().thumbnails.into_iter().map(compute).collect()
 }
 
-fn find(
+pub(super) fn find(
     state: &ImageState,
     vectors: &[VectorTerm],
     k: usize,
@@ -207,6 +207,7 @@ fn several_vectors_rank_by_the_weighted_sum_of_their_scores() {
         embedding: embed(id, 99),
         weight,
         missing_score: 0.3,
+        regions: None,
     });
     let score = |n| {
         let of =

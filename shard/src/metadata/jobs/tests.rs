@@ -13,7 +13,7 @@ struct Cluster(Metadata);
 
 fn vector(model: &str, background: bool) -> NewVector {
     let vector_space = Some(VectorSpace { id: model.into(), dimension: 4 });
-    NewVector { name: model.into(), model: model.into(), vector_space, background }
+    NewVector { name: model.into(), model: model.into(), vector_space, background, regions: false }
 }
 
 impl Cluster {
@@ -160,4 +160,26 @@ fn jobs_are_bounded_and_go_with_their_collection() {
     assert!(c.0.jobs.iter().all(has_ended) && c.delete().is_err());
     c.run(Command::RemoveCollection(RemoveCollection { collection_uid: 1, last_group_id: 0 })).unwrap();
     assert_eq!((c.0.jobs.len(), c.0.models.len()), (0, 1));
+}
+
+#[test]
+fn regions_belong_to_a_vector_and_are_never_the_default() {
+    let mut cluster = Cluster::new();
+    let regions = |model: &str, name: &str| {
+        let vector = Some(NewVector { name: name.into(), regions: true, ..vector(model, false) });
+        Command::AddVector(AddVector { collection: "c".into(), vector, time: None })
+    };
+    assert_eq!(cluster.run(regions("new", "parts")), Err(MetadataRefusal::VectorNotFound));
+    cluster.add(false).unwrap();
+    let job = cluster.run(regions("new", "parts")).unwrap();
+    assert_eq!(cluster.run(regions("new", "parts")), Ok(job));
+    assert_eq!(cluster.run(regions("new", "again")), Err(MetadataRefusal::VectorExists));
+    let collection = cluster.0.collections[0].collection.as_mut().unwrap();
+    vectors::complete(collection, 3);
+    assert_eq!((collection.vectors[2].state(), collection.default_vector.as_str()), (VectorState::Ready, "old"));
+    assert_eq!(vectors::set_default(collection, "parts"), Err(MetadataRefusal::VectorNotFound));
+    assert_eq!(cluster.drop("old"), Err(MetadataRefusal::VectorInUse));
+    cluster.drop("new").unwrap();
+    assert_eq!(cluster.0.collections[0].collection.as_ref().unwrap().vectors.len(), 1);
+    assert!(cluster.0.jobs.iter().all(|job| job.state() == JobState::Cancelled) && cluster.0.models.len() == 1);
 }

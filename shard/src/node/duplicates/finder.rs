@@ -65,8 +65,9 @@ impl<'a> Finder<'a> {
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
         // The built-in model names copies more surely than those that understand sentences.
-        let is_built_in =
-            |v: &&NamedVector| v.model == BUILT_IN_NAME && v.state() == VectorState::Ready && !v.background;
+        let is_built_in = |v: &&NamedVector| {
+            v.model == BUILT_IN_NAME && v.state() == VectorState::Ready && !v.background && !v.regions
+        };
         let default = header.vectors.iter().find(|vector| vector.name == header.default_vector);
         let vector = header.vectors.iter().find(is_built_in).or(default).ok_or(StateError::VectorDropped)?.clone();
         let metadata = node.metadata.current();
@@ -135,7 +136,10 @@ impl<'a> Finder<'a> {
         let vector_space_id = self.vector.vector_space.clone().unwrap_or_default().id;
         let (picture, client, background) = (thumbnail.clone(), purpose.client(), purpose == Purpose::Job);
         match node
-            .encode_anywhere(EncodePictureRequest { picture, vector_space_id, client, background }, deadline)
+            .encode_anywhere(
+                EncodePictureRequest { picture, vector_space_id, client, background, ..Default::default() },
+                deadline,
+            )
             .await
         {
             Err(error) if error.reason.code() == tonic::Code::InvalidArgument => Ok(Bytes::new()),

@@ -11,17 +11,21 @@ use futures::StreamExt;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::VectorId;
+use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
 use omma_proto::internal::v1::{CollectionEntry, EncodePictureRequest, PutRecord};
-use omma_proto::v1::PutEffect;
+use omma_proto::v1::{NamedVector, PutEffect};
 
 use super::{STEP_TIME, Step};
 use crate::group::state_machine::StateError;
 use crate::images::{Lacking, StoredThumbnail};
+use crate::node::encoders::request_for;
 use crate::node::{blocking, vectors};
 use crate::runtime::cores;
 
-/// Most pictures of a step. With 8192 dimensions, their embeddings take half of a message.
+/// Most pictures of a step.
 const MAX_PICTURES: usize = 512;
+/// Most numbers in the embeddings of a step, even if each picture has all the regions that it can have: half of a message.
+const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
 /// Pictures in flight for each node with a GPU, which needs full batches.
 const IN_FLIGHT_ON_GPU: usize = 32;
 /// Time limit for one picture. It only gets the processor time that requests leave.
@@ -29,15 +33,17 @@ const ENCODE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
     pub(super) async fn fill(&mut self, vector: VectorId) -> Result<(), ApiError> {
-        let (uid, (entry, space_id)) = (self.uid, self.collection(vector)?);
+        let (uid, (entry, filled)) = (self.uid, self.collection(vector)?);
         if self.shard.state.collection(uid).is_none_or(|stored| stored.last_vector_id < vector) {
             // From now on, the group refuses puts that were prepared without the vector.
             vectors::put(self.shard, &entry, Vec::new()).await?;
         }
         let still_owns = self.begin_read().await?;
         let in_step_time = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
+        let dimension = filled.vector_space.as_ref().map_or(1, |space| space.dimension as usize);
+        let that_fit = MAX_PICTURES.min(MAX_NUMBERS / (dimension * (MAX_REGIONS + 1)));
         // The first step only counts, so that people see at once how much there is to do.
-        let most = self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight()).min(MAX_PICTURES));
+        let most = self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight()).min(that_fit));
         let (state, slots, cursor) = (self.shard.state.clone(), self.slots.clone(), self.part.cursor);
         let lacking = blocking(move || state.lacking(uid, vector, &slots, cursor, most)).await?;
         still_owns()?;
@@ -48,7 +54,7 @@ impl Step<'_> {
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
             self.node.check_can_store(self.shard, uid)?;
             let turn = self.turns.fills.acquire().await;
-            let embeddings = self.encode(&thumbnails, &space_id).await;
+            let embeddings = self.encode(&thumbnails, &filled).await;
             drop(turn);
             unusable = self.store(vector, &thumbnails, embeddings).await?;
         }
@@ -61,13 +67,12 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// The collection as this node knows it now, and the id of the vector's space.
-    fn collection(&self, vector: VectorId) -> Result<(CollectionEntry, String), ApiError> {
+    /// The collection as this node knows it now, and its vector.
+    fn collection(&self, vector: VectorId) -> Result<(CollectionEntry, NamedVector), ApiError> {
         let metadata = self.node.metadata.current();
         let found = metadata.collections.iter().find_map(|entry| {
             let collection = entry.collection.as_ref().filter(|collection| collection.uid == self.uid)?;
-            let space = collection.vectors.iter().find(|known| known.id == vector)?.vector_space.as_ref()?;
-            Some((entry.clone(), space.id.clone()))
+            Some((entry.clone(), collection.vectors.iter().find(|known| known.id == vector)?.clone()))
         });
         Ok(found.ok_or(StateError::VectorDropped)?)
     }
@@ -79,12 +84,12 @@ impl Step<'_> {
     }
 
     /// The embedding of each thumbnail, or its error.
-    async fn encode(&self, thumbnails: &[StoredThumbnail], space_id: &str) -> Vec<Result<Bytes, ApiError>> {
+    async fn encode(&self, thumbnails: &[StoredThumbnail], vector: &NamedVector) -> Vec<Result<Bytes, ApiError>> {
         // All end by the same deadline, so that the step does.
         let deadline = Deadline::after(ENCODE_TIMEOUT);
         let encode = |(position, thumbnail): (usize, &StoredThumbnail)| {
-            let (picture, vector_space_id) = (thumbnail.jpeg.clone(), space_id.to_owned());
-            let request = EncodePictureRequest { picture, vector_space_id, client: 0, background: true };
+            let request = request_for(vector, thumbnail.jpeg.clone(), thumbnail.boxes.clone());
+            let request = EncodePictureRequest { background: true, ..request };
             async move { (position, self.node.encode_anywhere(request, deadline).await) }
         };
         let calls: Vec<_> = thumbnails.iter().enumerate().map(encode).collect();

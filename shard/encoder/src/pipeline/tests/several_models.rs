@@ -8,8 +8,9 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
     for (models, means) in
         [(vec![first, second], vec![100.0, 1.0]), (vec![second, first], vec![1.0, 100.0]), (vec![], vec![])]
     {
-        let models = models.into_iter().cloned().collect();
-        let encoded = pipeline.pipeline.encode(picture(50), models, Flow::COMMON, soon(), true).await.unwrap();
+        let models: Vec<_> = models.into_iter().cloned().collect();
+        let order = published(models.len(), true);
+        let encoded = pipeline.pipeline.encode(picture(50), models, Flow::COMMON, soon(), order).await.unwrap();
         assert_eq!(
             encoded.embeddings.iter().map(|vector| (vector[0] / vector[1]).round()).collect::<Vec<f32>>(),
             means
@@ -31,7 +32,9 @@ async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
         for client in (0..40).map(|n| n % 5) {
             let (pipeline, both) = (pipeline.clone(), vec![pipeline.model.queue.clone(), slow.queue.clone()]);
             let flow = Flow { client, urgent: false };
-            writes.spawn(async move { pipeline.pipeline.encode(picture(1), both, flow, soon(), false).await });
+            writes.spawn(
+                async move { pipeline.pipeline.encode(picture(1), both, flow, soon(), published(2, false)).await },
+            );
         }
         while pipeline.occupancy().0 < 40 || pipeline.model.counters().images < 5 {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -66,7 +69,10 @@ async fn only_jobs_run_at_the_lowest_priority_and_sessions_go_with_their_model()
         let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
         let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);
-        pipeline.encode(picture(1), vec![model.queue.clone()], Flow::COMMON, soon(), false).await.unwrap();
+        pipeline
+            .encode(picture(1), vec![model.queue.clone()], Flow::COMMON, soon(), published(1, false))
+            .await
+            .unwrap();
         assert_eq!(reports.recv().unwrap(), niceness);
         drop(model);
         assert_eq!(reports.recv_timeout(Duration::from_secs(20)), Err(mpsc::RecvTimeoutError::Disconnected));

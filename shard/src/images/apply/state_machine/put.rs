@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use omma_common::duplicates::marks::{self, Marks};
 use omma_common::ids::VectorId;
+use omma_common::regions;
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredRecord, VectorSet};
+use omma_proto::internal::v1::{
+    ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredRecord, StoredVector, VectorSet,
+};
 use omma_proto::v1::PutEffect;
 
 use super::{NewRecord, PendingChanges};
@@ -213,7 +216,9 @@ fn inherit_marks(old: &StoredRecord, new: &mut PutRecord) {
 /// Whether there are too many records, or a vector or an embedding does not have the dimension that it must have.
 pub(in crate::images) fn is_malformed(set: &VectorSet, records: &[PutRecord]) -> bool {
     let fits = |(id, embedding): (&VectorId, &Bytes)| {
-        set.vectors.get(id).is_some_and(|vector| embedding.len() == vector.dimension as usize * size_of::<f32>())
+        let (numbers, rest) = embedding.as_chunks::<{ size_of::<f32>() }>();
+        let has_layout = |vector: &StoredVector| regions::layout(numbers.len(), vector.dimension as usize).is_some();
+        rest.is_empty() && set.vectors.get(id).is_some_and(has_layout)
     };
     records.len() > RECORDS_PER_COMMAND
         || set.vectors.iter().any(|(id, vector)| *id > set.last_id || vector.dimension == 0)

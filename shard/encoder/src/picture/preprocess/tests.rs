@@ -1,0 +1,121 @@
+
+use image::Rgb;
+use image::metadata::Orientation;
+use proptest::prelude::*;
+
+use super::*;
+
+impl Preprocessing {
+    fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
+        self.pixels(picture, View::Published, resizer).map(|pixels| self.normalise(&pixels))
+    }
+}
+
+fn whole(pixels: RgbImage) -> Picture {
+    Picture { pixels, colours: None, facts: Default::default(), extent: None }
+}
+
+/// Compares a smooth picture with the means of its squares of 4 x 4 pixels.
+#[test]
+fn a_reduced_size_gives_nearly_the_same_numbers() {
+    let value = |x: f32, y: f32| (128.0 + 60.0 * (x / 17.0).sin() + 50.0 * (y / 23.0 + x / 41.0).cos()) as u8;
+    let picture = RgbImage::from_fn(402, 301, |x, y| Rgb([value(x as f32, y as f32); 3]));
+    let mean = |x: u32, y: u32| {
+        let square = (0..16).map(|n| (4 * x + n % 4, 4 * y + n / 4)).filter(|(x, y)| *x < 402 && *y < 301);
+        let values: Vec<u32> = square.map(|(x, y)| picture.get_pixel(x, y)[0].into()).collect();
+        (values.iter().sum::<u32>() / values.len() as u32) as u8
+    };
+    let pixels = RgbImage::from_fn(101, 76, |x, y| Rgb([mean(x, y); 3]));
+    let part = Picture {
+        pixels,
+        colours: None,
+        facts: Default::default(),
+        extent: Some(Extent::new((402, 301), 4, Orientation::NoTransforms)),
+    };
+    let p = plain(Some(Resize::ShortestEdge(64)), Some((56, 56)));
+    let [part, all] = [&part, &whole(picture)].map(|picture| p.apply(picture, &mut Resizer::new()).unwrap());
+    let difference = part.iter().zip(&all).map(|(a, b)| (a - b).abs()).fold(0.0, f32::max);
+    assert!(difference <= 3.0, "{difference}");
+}
+
+fn plain(resize: Option<Resize>, crop: Option<(u32, u32)>) -> Preprocessing {
+    Preprocessing { resize, filter: Filter::Bicubic, crop, factor: 1.0, mean: [0.0; 3], std: [1.0; 3] }
+}
+
+#[test]
+fn crops_the_middle_and_pads_with_black() {
+    let picture = RgbImage::from_fn(4, 2, |x, y| Rgb([(10 * y + x) as u8, 100, 200]));
+    let numbers = plain(None, Some((2, 4))).apply(&whole(picture), &mut Resizer::new()).unwrap();
+    assert_eq!(numbers[..8], [0.0, 0.0, 1.0, 2.0, 11.0, 12.0, 0.0, 0.0]);
+    assert_eq!(numbers[8..16], [0.0, 0.0, 100.0, 100.0, 100.0, 100.0, 0.0, 0.0]);
+}
+
+#[test]
+fn normalises_each_channel() {
+    let picture = RgbImage::from_fn(2, 1, |x, _| Rgb([[0, 127, 255], [99; 3]][x as usize]));
+    let mut p = plain(None, Some((2, 1)));
+    (p.factor, p.mean, p.std) = (1.0 / 255.0, [0.5; 3], [0.5, 0.25, 0.5]);
+    let numbers = p.apply(&whole(picture), &mut Resizer::new()).unwrap();
+    assert!((numbers[0] + 1.0).abs() < 1e-6 && (numbers[4] - 1.0).abs() < 1e-6);
+    assert!((f64::from(numbers[2]) - (127.0 / 255.0 - 0.5) / 0.25).abs() < 1e-6);
+}
+
+#[test]
+fn the_shorter_side_determines_the_size() {
+    let p = plain(Some(Resize::ShortestEdge(256)), Some((224, 224)));
+    assert_eq!(p.resized(640, 480), (341, 256));
+    assert_eq!(p.resized(480, 640), (256, 341));
+    assert_eq!(p.resized(1, 20_000), (256, 5_120_000));
+}
+
+#[test]
+fn spaces_differ_if_any_setting_differs() {
+    let base = plain(Some(Resize::ShortestEdge(256)), Some((224, 224)));
+    let mut other = base.clone();
+    other.std[2] = 1.0000001;
+    assert_ne!(base.canonical(), other.canonical());
+    assert_eq!(base.canonical(), base.clone().canonical());
+}
+
+#[test]
+fn a_part_is_squashed_into_the_output() {
+    let picture = whole(RgbImage::from_fn(80, 20, |x, y| Rgb([x as u8 * 3, y as u8 * 10, 0])));
+    let p = Preprocessing { filter: Filter::Box, ..plain(Some(Resize::ShortestEdge(4)), Some((2, 2))) };
+    let pixels = |view| p.pixels(&picture, view, &mut Resizer::new()).unwrap();
+    assert_eq!(pixels(View::Squashed), [59, 45, 0, 179, 45, 0, 59, 145, 0, 179, 145, 0]);
+    assert_eq!(pixels(View::Part([0.75, 0.0, 0.25, 0.5]))[..6], [194, 20, 0, 224, 20, 0]);
+}
+
+proptest! {
+    /// Also if it sticks out a little, or is less than a pixel of a picture at a reduced size.
+    #[test]
+    fn every_valid_box_has_pixels(
+        (width, height) in (1u32..90, 1u32..90), left in 0f32..1.0, top in 0f32..1.0, reach in 0f32..1.0, is_reduced: bool,
+        turn in 1u8..9,
+    ) {
+        let side = |start: f32| ((1.002 - start) * reach * 2.0).clamp(0.001, 1.002 - start);
+        let (divisor, turn) = (if is_reduced { 4 } else { 1 }, Orientation::from_exif(turn).unwrap());
+        let extent = Extent::new((width, height), divisor, turn);
+        let pixels = RgbImage::new(extent.size.0.div_ceil(divisor), extent.size.1.div_ceil(divisor));
+        let picture = Picture { extent: is_reduced.then_some(extent), ..whole(pixels) };
+        let (p, part) = (plain(None, Some((8, 8))), View::Part([left, top, side(left), side(top)]));
+        prop_assert_eq!(p.pixels(&picture, part, &mut Resizer::new()).map(|pixels| pixels.len()), Ok(192));
+    }
+
+    /// For any size of picture, resize and crop, the output has the right length, and its values lie between black
+    /// and white.
+    #[test]
+    fn the_output_has_the_expected_size(
+        (width, height) in (1u32..300, 1u32..300), edge in 1u32..64, (w, h) in (1u32..64, 1u32..64), filter in 0u64..6,
+        exact: bool, resize: bool,
+    ) {
+        let how = if exact { Resize::Exact { width: edge, height: edge } } else { Resize::ShortestEdge(edge) };
+        let mut p = plain(resize.then_some(how), Some((w, h)));
+        p.filter = Filter::from_pillow(filter).unwrap();
+        let numbers = p.apply(&whole(RgbImage::from_pixel(width, height, Rgb([77; 3]))), &mut Resizer::new()).unwrap();
+        prop_assert_eq!(numbers.len(), (3 * w * h) as usize);
+        // A single colour remains one with every filter, and is darkened.
+        prop_assert!(numbers.iter().all(|&x| x == 30.0 || x == 0.0));
+        prop_assert!(numbers.contains(&30.0));
+    }
+}

@@ -1,0 +1,64 @@
+//! Finds the rows of keys.
+
+use std::ops::Range;
+
+use super::View;
+
+impl View {
+    /// The rows of a key.
+    pub(crate) fn find(&self, key: u64) -> Range<usize> {
+        self.find_from(&mut 0, key)
+    }
+
+    /// Finds the rows of many keys, which should ascend.
+    pub(crate) fn finder(&self) -> Finder<'_> {
+        Finder { view: self, row: 0, number: 0 }
+    }
+
+    /// The rows of a key, by galloping search: fast if they are not far after `from`. Sets `from` to where they begin, or would.
+    pub(super) fn find_from(&self, from: &mut usize, key: u64) -> Range<usize> {
+        let is_behind = |row: usize| row < self.len && self.key(row) < key;
+        let (mut first, mut step) = (if is_behind(*from) { *from } else { 0 }, 1);
+        while is_behind(first + step) {
+            first += step;
+            step *= 2;
+        }
+        *from = partition(first, (first + step).min(self.len), is_behind);
+        *from..*from + (*from..self.len).take_while(|row| self.key(*row) == key).count()
+    }
+}
+
+/// [`slice::partition_point`] for the numbers `from..to`.
+fn partition(from: usize, to: usize, is_before: impl Fn(usize) -> bool) -> usize {
+    let (mut from, mut to) = (from, to);
+    while from < to {
+        let middle = from + (to - from) / 2;
+        if is_before(middle) {
+            from = middle + 1;
+        } else {
+            to = middle;
+        }
+    }
+    from
+}
+
+/// See [`View::finder`].
+pub(crate) struct Finder<'a> {
+    view: &'a View,
+    /// Row and position of the last key.
+    row: usize,
+    number: usize,
+}
+
+impl Finder<'_> {
+    /// The rows of a key. Tries first the row that is as far from the last one as their positions (`number`) are apart.
+    pub(crate) fn find(&mut self, number: usize, key: u64) -> Range<usize> {
+        let before = std::mem::replace(&mut self.number, number);
+        let likely = self.row.wrapping_add(number).wrapping_sub(before);
+        if self.view.most_per_key == 1 && likely < self.view.len && self.view.key(likely) == key {
+            self.row = likely;
+            return likely..likely + 1;
+        }
+        self.view.find_from(&mut self.row, key)
+    }
+}
