@@ -101,7 +101,8 @@ async fn search(
     let ready: Vec<_> = prepared.iter().flatten().map(second_look::widened).collect();
     let mut found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
     let of_pictures = prepared.iter().flatten().zip(&mut found).filter(|(query, _)| !query.thumbnail.is_empty());
-    let looks: Vec<_> = of_pictures.map(|(query, answer)| Box::pin(second_look::take(reader, query, answer))).collect();
+    let looks: Vec<_> =
+        of_pictures.map(|(query, answer)| Box::pin(second_look::take(reader, options, query, answer))).collect();
     futures::stream::iter(looks).buffer_unordered(LOOKS_AT_ONCE).try_collect::<()>().await?;
     if found.iter().any(|response| response.hits.is_empty()) {
         Box::pin(explain_empty(reader, &ready, &mut found)).await;
@@ -183,7 +184,7 @@ fn not_calibrated(path: &str) -> ApiError {
     ApiError::bad_field(Reason::NotCalibrated, format!("{path}.min_relevance"), problem)
 }
 
-async fn search_groups(
+pub(super) async fn search_groups(
     reader: GroupReader<'_>,
     queries: &[EncodedQuery],
     options: &RequestOptions,

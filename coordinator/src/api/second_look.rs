@@ -3,21 +3,28 @@
 //! A small thing changes even the embedding of its region only a little, so its scene is often near the top, but not first.
 //! Its pixels tell for certain, and also where exactly it is.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
 use omma_common::error::ApiError;
 use omma_common::topk::rank;
-use omma_proto::internal::v1::{LocatePictureRequest, ScoreScale};
+use omma_proto::internal::v1::{LocatePictureRequest, ScoreScale, VectorQuery};
 use omma_proto::v1 as pb;
 
+use super::search::search_groups;
 use super::{any_node, get};
 use crate::router::GroupReader;
-use crate::scatter::merge::EncodedQuery;
+use crate::scatter::merge::{EncodedQuery, RequestOptions};
 use crate::scatter::relevance::relevance;
 
-/// Hits that are looked at.
-const CANDIDATES: usize = 20;
+/// Most images that are looked at.
+const CANDIDATES: usize = 24;
+/// So many of them are those with the best regions. As these are discounted, they may be far down among the hits.
+const BY_REGION: usize = 16;
+/// A hit with a higher score is the query itself, and says nothing about what else there is.
+const ITSELF: f32 = 0.99;
+/// A box with a larger area is the whole picture.
+const NEARLY_ALL: f32 = 0.95;
 /// What is left of a located hit's distance from the score 1. It keeps the order among such hits.
 const DISTANCE_LEFT: f32 = 0.1;
 
@@ -32,21 +39,43 @@ pub(super) fn widened(query: &EncodedQuery) -> EncodedQuery {
 /// Turns the answer to the [`widened`] query into that to `query`. It has a thumbnail.
 pub(super) async fn take(
     reader: GroupReader<'_>,
+    options: &RequestOptions,
     query: &EncodedQuery,
     answer: &mut pb::SearchResponse,
 ) -> Result<(), ApiError> {
-    let (begun, candidates) = (Instant::now(), &answer.hits[..answer.hits.len().min(CANDIDATES)]);
-    // A whole picture mostly finds whole pictures, and is spared the time.
-    if candidates.iter().any(|hit| query.has_box || hit.r#box.is_some()) {
-        let places = locate(reader, query, candidates.iter().map(|hit| hit.id.clone()).collect()).await?;
-        raise(&mut answer.hits, &places, query.scale);
-        let (timings, took) = (answer.timings.get_or_insert_default(), begun.elapsed());
-        let before: std::time::Duration = timings.total.unwrap_or_default().try_into().unwrap_or_default();
-        (timings.second_look, timings.total) = (took.try_into().ok(), (before + took).try_into().ok());
+    let (begun, mut by_region) = (Instant::now(), Vec::new());
+    if let Some(regions) = only_regions(query) {
+        by_region = search_groups(reader, &[regions], options).await?.swap_remove(0).hits;
     }
+    if query.has_box || is_detail(&answer.hits, &by_region) {
+        let mut seen = HashSet::new();
+        let ids = by_region.iter().chain(&answer.hits).map(|hit| &hit.id).filter(|id| seen.insert(*id));
+        let ids = ids.take(CANDIDATES).cloned().collect();
+        let places = locate(reader, query, ids).await?;
+        by_region.retain(|hit| places.contains_key(&hit.id) && answer.hits.iter().all(|known| known.id != hit.id));
+        answer.hits.extend(by_region);
+        raise(&mut answer.hits, &places, query.scale);
+        answer.timings.get_or_insert_default().second_look = begun.elapsed().try_into().ok();
+    }
+    answer.timings.get_or_insert_default().total = options.begun.elapsed().try_into().ok();
     answer.hits.retain(|hit| query.min_score.is_none_or(|least| hit.score >= least));
     answer.hits.truncate(query.k);
     Ok(())
+}
+
+/// The query for the images with the best regions, by their plain cosines. There is none if its hits could not join the others:
+/// their scores are of several vectors, or they are limited per value.
+fn only_regions(query: &EncodedQuery) -> Option<EncodedQuery> {
+    let ([whole], None) = (&query.vectors[..], &query.by) else { return None };
+    let vectors = vec![VectorQuery { vector_id: whole.regions_id, regions_id: 0, ..whole.clone() }];
+    (whole.regions_id != 0).then(|| EncodedQuery { vectors, k: BY_REGION, min_score: None, ..query.clone() })
+}
+
+/// Whether the query seems to be a part of some picture. A whole one mostly finds whole ones, and is spared the time.
+fn is_detail(hits: &[pb::Hit], by_region: &[pb::Hit]) -> bool {
+    let best_other = hits.iter().map(|hit| hit.score).find(|score| *score < ITSELF);
+    hits.iter().take(CANDIDATES).any(|hit| hit.r#box.is_some())
+        || by_region.first().zip(best_other).is_some_and(|(region, whole)| region.score > whole)
 }
 
 /// Where the query's picture is in those of the images that have it.
@@ -68,8 +97,11 @@ fn raise(hits: &mut [pb::Hit], places: &HashMap<String, pb::BoundingBox>, scale:
     for hit in hits.iter_mut() {
         if let Some(place) = places.get(&hit.id) {
             hit.score = 1.0 - DISTANCE_LEFT * (1.0 - hit.score);
-            (hit.located, hit.r#box, hit.relevance) =
-                (true, Some(*place), scale.map(|scale| relevance(scale, hit.score)));
+            (hit.located, hit.r#box, hit.relevance) = (
+                true,
+                Some(*place).filter(|part| part.width * part.height < NEARLY_ALL),
+                scale.map(|scale| relevance(scale, hit.score)),
+            );
         }
     }
     hits.sort_by(|a, b| rank(a.score, &a.id, b.score, &b.id));

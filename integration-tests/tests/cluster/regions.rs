@@ -82,6 +82,8 @@ async fn a_thing_is_found_in_its_scene() -> Result<()> {
         Ok(())
     };
     has_both()?;
+    let itself = hits(&home, "scenes/2.jpg --box 0,0,1,1")?.remove(0);
+    ensure!(itself["located"] == true && itself["box"].is_null(), "{itself}");
     ensure!(hits(&home, "thing.jpg -k 3")?.len() == 3 && hits(&home, "thing.jpg -k 100")?.len() == 5);
     ensure!(hits(&home, "thing.jpg --without-regions")?.iter().all(|hit| hit["box"].is_null()));
     ensure!(

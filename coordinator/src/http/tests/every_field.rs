@@ -60,7 +60,7 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
     let grouped = json!({ "like": TEXT, "group_by": TEXT }).to_string();
     let small: Vec<_> = small.take(16).chain([String::new(), grouped]).collect();
     for parameter in operation["parameters"].as_array().unwrap() {
-        for value in values(document, &parameter["schema"]) {
+        for value in values(document, &parameter["schema"]).into_iter().filter(|value| !value.is_object()) {
             let (name, value) = (parameter["name"].as_str().unwrap(), value.get(0).unwrap_or(&value));
             let text = value.as_str().map_or(value.to_string(), str::to_owned);
             let request = || match parameter["in"].as_str() {

@@ -63,7 +63,7 @@ class Words:
 
 def embeddings(paths):
     session = onnxruntime.InferenceSession(HERE.parent / "model.onnx", providers=["CPUExecutionProvider"])
-    return np.array([pictures.embed(session, Image.open(path)) for path in paths])
+    return np.array([pictures.embed(session, Image.open(path), squashed_share=0.4) for path in paths])
 
 
 def recall(ranks):

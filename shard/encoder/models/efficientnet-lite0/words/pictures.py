@@ -57,13 +57,22 @@ def directions(folder, model):
     return [name for name, _, _ in OWN], np.array([mean(shown) - mean(others) for _, shown, others in OWN])
 
 
-def embed(session, picture):
-    """As the encoder does it: the middle of the picture, 224 pixels of 256."""
+def embed(session, picture, squashed_share=0.0):
+    """As the encoder does it: the middle of the picture, 224 pixels of 256, mixed with a share of the whole one."""
     picture = Image.alpha_composite(Image.new("RGBA", picture.size, "white"), picture.convert("RGBA")).convert("RGB")
-    scale = 256 / min(picture.size)
+    squashed, scale = picture.resize((224, 224), Image.Resampling.BICUBIC), 256 / min(picture.size)
     picture = picture.resize([max(256, round(side * scale)) for side in picture.size], Image.Resampling.BICUBIC)
     left, top = ((side - 224) // 2 for side in picture.size)
-    pixels = np.asarray(picture.crop((left, top, left + 224, top + 224)), np.float32)
+    row = run(session, picture.crop((left, top, left + 224, top + 224)))
+    if not squashed_share:
+        return row
+    row += squashed_share * (run(session, squashed) - row)
+    return row / np.linalg.norm(row)
+
+
+def run(session, picture):
+    """The embedding of 224 x 224 pixels."""
+    pixels = np.asarray(picture, np.float32)
     row = session.run(None, {"pixel_values": ((pixels - 127) / 128).transpose(2, 0, 1)[None]})[0][0]
     return row / np.linalg.norm(row)
 
