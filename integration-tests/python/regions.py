@@ -50,7 +50,7 @@ def find(images: omma.Collection, queries: list[tuple[bytes, dict]]) -> None:
     """Each query comes with the scenes that have it, and where. Prints a row for each way to search."""
     ways = {
         "without regions": {"without_regions": True},
-        "without regions, with a second look": {"without_regions": True, "box": (0, 0, 1, 1)},
+        "without regions, with a box": {"without_regions": True, "box": (0, 0, 1, 1)},
         "with regions": {},
     }
     for way, options in ways.items():
@@ -94,7 +94,13 @@ def things(db: omma.Client, folder: pathlib.Path, scenes: list[pathlib.Path], rn
         picture = Image.open(scene)
         corners = np.array([left, top, left + width, top + height]) * (picture.size * 2)
         queries.append((jpeg(picture.crop(tuple(corners))), {scene.name: (left, top, width, height)}))
-    find(collection(db, "things", {scene.name: scene for scene in scenes}, regions=True), queries)
+    images = collection(db, "things", {scene.name: scene for scene in scenes}, regions=True)
+    find(images, queries)
+    took = {True: 0.0, False: 0.0}
+    for scene in scenes[::4]:
+        for without in took:
+            took[without] += images.search(scene, without_regions=without).seconds
+    print(f"  a whole scene as the query takes {took[False] / took[True]:.2f} times as long with regions")
 
 
 def products(db: omma.Client, data: pathlib.Path, rows: list[dict], scenes: list[pathlib.Path], rng: random.Random) -> None:
@@ -120,7 +126,7 @@ def products(db: omma.Client, data: pathlib.Path, rows: list[dict], scenes: list
 
 
 def wholes(db: omma.Client, data: pathlib.Path, rows: list[dict]) -> None:
-    """The measurements of quality.py with and without regions, in turns."""
+    """The measurements of quality.py with and without regions, in turns, with a third of the queries."""
     copies = list(csv.DictReader((data / "neardup/groundtruth.csv").open()))
     for dataset in ("clothing", "grocery"):
         classes = {row["path"]: row["class"] for row in rows if row["dataset"] == dataset}
@@ -133,17 +139,17 @@ def wholes(db: omma.Client, data: pathlib.Path, rows: list[dict]) -> None:
             figures[without].setdefault(name, []).append(1000 * (time.perf_counter() - begun))  # noqa: B023
             return found
 
-        for n, path in enumerate(classes):
+        for n, path in enumerate(list(classes)[::3]):
             relevant = {other for other in classes if classes[other] == classes[path] and other != path}
             for without, of_way in figures.items():
                 ranking = search("ms for all", without, like=path, k=len(classes))
                 for name, value in zip(("precision@5", "mAP"), precision_and_average_precision(ranking, relevant)):
                     of_way.setdefault(name, []).append(value)
                 search("ms by id", without, like=path)
-                if n % 4 == 0:
+                if n % 2 == 0:
                     found = [hit for hit in search("ms by picture", without, data / path, k=6) if hit != path]
                     of_way.setdefault("precision@5 by picture", []).append(np.mean([hit in relevant for hit in found[:5]]))
-        for copy in (copy for copy in copies if copy["original"] in classes):
+        for copy in (copy for copy in copies[::3] if copy["original"] in classes):
             for without, of_way in figures.items():
                 found = search("ms by copy", without, data / "neardup" / copy["query"])
                 of_way.setdefault("original first", []).append(found[0] == copy["original"])

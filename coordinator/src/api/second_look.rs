@@ -19,8 +19,11 @@ use crate::scatter::relevance::relevance;
 
 /// Most images that are looked at.
 const CANDIDATES: usize = 24;
-/// So many of them are those with the best regions. As these are discounted, they may be far down among the hits.
-const BY_REGION: usize = 16;
+/// Most of them that are chosen by their best regions. As these are discounted, they may be far down among the hits.
+const BY_REGION: usize = 20;
+/// An image is looked at if a region of it scores at most this much less than the best whole picture. So a query that is a whole
+/// picture itself is mostly spared the time.
+const LEEWAY: f32 = 0.03;
 /// A hit with a higher score is the query itself, and says nothing about what else there is.
 const ITSELF: f32 = 0.99;
 /// A box with a larger area is the whole picture.
@@ -47,10 +50,8 @@ pub(super) async fn take(
     if let Some(regions) = only_regions(query) {
         by_region = search_groups(reader, &[regions], options).await?.swap_remove(0).hits;
     }
-    if query.has_box || is_detail(&answer.hits, &by_region) {
-        let mut seen = HashSet::new();
-        let ids = by_region.iter().chain(&answer.hits).map(|hit| &hit.id).filter(|id| seen.insert(*id));
-        let ids = ids.take(CANDIDATES).cloned().collect();
+    let ids = candidates(query, &answer.hits, &by_region);
+    if !ids.is_empty() {
         let places = locate(reader, query, ids).await?;
         by_region.retain(|hit| places.contains_key(&hit.id) && answer.hits.iter().all(|known| known.id != hit.id));
         answer.hits.extend(by_region);
@@ -63,19 +64,25 @@ pub(super) async fn take(
     Ok(())
 }
 
-/// The query for the images with the best regions, by their plain cosines. There is none if its hits could not join the others:
-/// their scores are of several vectors, or they are limited per value.
+/// The query for the images with the best regions, by their plain cosines.
 fn only_regions(query: &EncodedQuery) -> Option<EncodedQuery> {
-    let ([whole], None) = (&query.vectors[..], &query.by) else { return None };
-    let vectors = vec![VectorQuery { vector_id: whole.regions_id, regions_id: 0, ..whole.clone() }];
-    (whole.regions_id != 0).then(|| EncodedQuery { vectors, k: BY_REGION, min_score: None, ..query.clone() })
+    let whole = query.vectors.iter().find(|vector| vector.regions_id != 0)?;
+    let vectors = vec![VectorQuery { vector_id: whole.regions_id, regions_id: 0, weight: 1.0, ..whole.clone() }];
+    Some(EncodedQuery { vectors, k: BY_REGION, min_score: None, by: None, ..query.clone() })
 }
 
-/// Whether the query seems to be a part of some picture. A whole one mostly finds whole ones, and is spared the time.
-fn is_detail(hits: &[pb::Hit], by_region: &[pb::Hit]) -> bool {
-    let best_other = hits.iter().map(|hit| hit.score).find(|score| *score < ITSELF);
-    hits.iter().take(CANDIDATES).any(|hit| hit.r#box.is_some())
-        || by_region.first().zip(best_other).is_some_and(|(region, whole)| region.score > whole)
+/// The ids of the images that are worth a look.
+fn candidates(query: &EncodedQuery, hits: &[pb::Hit], by_region: &[pb::Hit]) -> Vec<String> {
+    let is_one_vector = query.vectors.len() == 1;
+    // Another image cannot join hits that are limited per value, or whose scores are of several vectors.
+    let can_be_hit = |id: &String| (is_one_vector && query.by.is_none()) || hits.iter().any(|hit| hit.id == *id);
+    let best_whole =
+        hits.iter().map(|hit| hit.score).find(|score| *score < ITSELF).filter(|_| is_one_vector && !query.has_box);
+    let promising =
+        by_region.iter().filter(|hit| can_be_hit(&hit.id) && best_whole.is_none_or(|best| hit.score > best - LEEWAY));
+    let (others, mut seen) = (if query.has_box { hits } else { &[] }, HashSet::new());
+    let ids = others.iter().take(CANDIDATES - BY_REGION).chain(promising).chain(others).map(|hit| &hit.id);
+    ids.filter(|id| seen.insert(*id)).take(CANDIDATES).cloned().collect()
 }
 
 /// Where the query's picture is in those of the images that have it.
@@ -105,4 +112,26 @@ fn raise(hits: &mut [pb::Hit], places: &HashMap<String, pb::BoundingBox>, scale:
         }
     }
     hits.sort_by(|a, b| rank(a.score, &a.id, b.score, &b.id));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_regions_that_rival_the_whole_pictures_are_looked_at_unless_a_box_asks() {
+        let hits = |all: &[(&str, f32)]| -> Vec<_> {
+            all.iter()
+                .map(|(id, score)| pb::Hit { id: (*id).to_owned(), score: *score, ..Default::default() })
+                .collect()
+        };
+        let (wholes, regions) =
+            (hits(&[("own", 1.0), ("a", 0.7), ("b", 0.6)]), hits(&[("x", 0.75), ("b", 0.69), ("a", 0.5)]));
+        let chosen = |query: EncodedQuery| candidates(&query, &wholes, &regions).join(" ");
+        let plain = EncodedQuery { vectors: vec![VectorQuery::default()], ..Default::default() };
+        assert_eq!(chosen(plain.clone()), "x b");
+        assert_eq!(chosen(EncodedQuery { has_box: true, ..plain.clone() }), "own a b x");
+        assert_eq!(chosen(EncodedQuery { by: Some(pb::GroupBy::default()), ..plain.clone() }), "b");
+        assert_eq!(chosen(EncodedQuery { vectors: vec![VectorQuery::default(); 2], ..plain }), "b a");
+    }
 }

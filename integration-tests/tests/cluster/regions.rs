@@ -89,6 +89,7 @@ async fn a_thing_is_found_in_its_scene() -> Result<()> {
     ensure!(
         hits(&home, "thing.jpg --group-by format")?.len() == 1 && hits(&home, "thing.jpg --where width<9")?.is_empty()
     );
+    ensure!(hits(&home, "thing.jpg --distinct")?[0]["located"] == true);
     let by_box = hits(&home, "--id 2.jpg --box 0.6,0.05,0.35,0.4")?;
     ensure!(by_box.len() == 4 && by_box[0]["id"] == "pasted.jpg" && by_box[0]["located"] == true, "{by_box:?}");
     home.says("search scenes/2.jpg --box 0.6,0.05,0.35,0.4", "exactly 0.")?;

@@ -9487,8 +9487,8 @@ pub struct Hit {
     #[prost(message, optional, tag = "6")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// A second look at the thumbnail has found the query's own picture in it, and box is exactly where. The best 24 images
-    /// get that look if the query is one picture that has a box, or that regions suggest to be a detail.
+    /// A second look at the thumbnail has found the query's own picture in it, and box is exactly where. If the query is one
+    /// picture, up to 24 images get that look: the best ones if it has a box, and else those whose regions rival the best hit.
     #[prost(bool, tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub located: bool,

@@ -8,6 +8,7 @@ pub(crate) use pyramid::Pyramid;
 
 use crate::affine::{Affine, Point, corners, distance};
 use crate::picture::{COLOUR_STEP, Picture};
+use crate::pixels::{self, Overlap};
 
 /// For each round of fitting: how many places take part, the cells of its grid, and the score that they must reach.
 const ROUNDS: [(usize, f32, f32); 3] = [(12, 160.0, 0.35), (4, 640.0, 0.5), (1, 3000.0, 0.7)];
@@ -15,6 +16,8 @@ const ROUNDS: [(usize, f32, f32); 3] = [(12, 160.0, 0.35), (4, 640.0, 0.5), (1, 
 const COLOUR_GRID: (f32, f32) = (400.0, 2.0);
 /// A colour may be off by so many levels, plus this share of its saturation, which grows with the brightness.
 const COLOUR_TOLERANCE: (f32, f32) = (10.0, 0.25);
+/// In fewer pixels, that judge takes what resizing has blurred for other content.
+const ENOUGH_PIXELS: f32 = 12_000.0;
 
 /// Where `part` lies in `whole`: left, top, width and height in fractions 0..1 of `whole`.
 ///
@@ -30,7 +33,10 @@ pub fn locate(part: &Picture, whole: &Picture) -> Option<[f32; 4]> {
         let fitted = places.iter().take(count).filter_map(|place| fit::fitted(part, whole, place.map, cells));
         places = fitted.filter(|place| place.score >= least).collect();
     }
-    let map = places.first().map(|place| place.map).filter(|&map| colours_agree(part, whole, map))?;
+    let map = places
+        .first()
+        .map(|place| place.map)
+        .filter(|&map| colours_agree(part, whole, map) && !has_other_content(part, whole, map))?;
     let [(left, right), (top, bottom)] = [0, 1].map(|i| {
         let ends = corners(part.size()).map(|corner| (map.apply(corner)[i] / whole.size()[i]).clamp(0.0, 1.0));
         (ends.into_iter().fold(1.0, f32::min), ends.into_iter().fold(0.0, f32::max))
@@ -64,6 +70,12 @@ impl Grid {
 /// The pixels of the part in the picture that shows it smaller.
 fn shared_pixels(part: &Picture, map: Affine) -> f32 {
     part.grey.values.len() as f32 * map.scale().min(1.0).powi(2)
+}
+
+/// Two pages of one form agree on a coarse grid. Where there are enough pixels, the judge of duplicates can tell them apart.
+fn has_other_content(part: &Picture, whole: &Picture, map: Affine) -> bool {
+    let is_other = |mut overlap| pixels::refine_and_compare(&mut overlap).other_content;
+    shared_pixels(part, map) >= ENOUGH_PIXELS && Overlap::new(part, whole, map).is_some_and(is_other)
 }
 
 /// Every cell must agree, as two flavours of a product may differ in little but one patch of colour.

@@ -63,3 +63,14 @@ fn no_size_panics() {
         assert!(numbers.all(|number| (0.0..=1.0).contains(&number)));
     }
 }
+
+#[test]
+fn a_page_is_not_found_in_another_one_of_the_same_form() {
+    let page = |seed: u64| {
+        let head = Canvas::plain(256, 360, [255.0; 3]).rectangle([16, 12, 224, 30], [10.0, 10.0, 120.0]);
+        (0..36).fold(head, |page, line| page.words(100 * seed + line, [18, 54 + 8 * line as usize], 50, 1, [0.0; 3]))
+    };
+    let top = page(1).cut([0.0; 2], 256, 180);
+    assert_found(&top, &page(1), [0, 0, 256, 180]);
+    assert_eq!(locate(&top.picture(), &page(2).picture()), None);
+}

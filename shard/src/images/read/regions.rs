@@ -12,7 +12,7 @@ use super::ranking::{NearestSearch, ScoredRecord, VectorTerm};
 use crate::group::state_machine::StateError;
 
 /// The share that counts of what a region scores above unrelated images.
-const REGION_SHARE: f32 = 0.75;
+const REGION_SHARE: f32 = 0.7;
 
 /// The highest score among the embeddings in `numbers`, and the box of that one. Of equal ones, the first.
 pub(super) fn best_part(query: &[f32], numbers: &[f32]) -> Option<(f32, Option<BoundingBox>)> {

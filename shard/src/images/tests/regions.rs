@@ -37,7 +37,7 @@ fn brute_force(pictures: &BTreeMap<String, u64>, query: &[f32], only_odd: bool) 
     let best = |(id, picture): (&String, &u64)| {
         let [whole, parts] = embeddings(*picture);
         let scores = |numbers| regions::embeddings(numbers, DIMENSION).map(|(place, one)| (dot(query, one), place));
-        let discounted = scores(&parts).map(|(score, place)| (UNRELATED + 0.75 * (score - UNRELATED), place));
+        let discounted = scores(&parts).map(|(score, place)| (UNRELATED + 0.7 * (score - UNRELATED), place));
         let (score, place) = scores(&whole).chain(discounted).max_by(|a, b| a.0.total_cmp(&b.0)).unwrap();
         GroupHit { id: id.clone(), score, r#box: place, ..GroupHit::default() }
     };
