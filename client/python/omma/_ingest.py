@@ -144,7 +144,8 @@ class Ingest:
             if item.error:
                 raise errors.invalid_argument(item.error, reason=item.reason)
             more = self._attributes(item.id) if self._attributes else None
-            image = _pictures.new_image(image_id, item.picture, item.attributes, more)
+            named = {"embeddings": item.embeddings} if item.embeddings else None
+            image = _pictures.new_image(image_id, item.picture, named, item.attributes, more)
             image.reencode, image.find_copies = self._reencode, self._find_copies
         except ValueError as error:
             # InvalidArgumentError is a ValueError, too. protobuf raises others for ids that are not valid UTF-8.

@@ -103,10 +103,28 @@ def to_embedding(values: Any) -> pb.Embedding:
     try:
         if values is None or isinstance(values, (bytes, Mapping)):
             raise TypeError(f"this is {values!r:.30}")
+        if packed := _packed(values):
+            return pb.Embedding.FromString(packed)
         return pb.Embedding(values=values.tolist() if hasattr(values, "tolist") else values)
     except (TypeError, ValueError) as error:
         hint = "pass pictures one by one, or use search_many or ingest"
         raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
+
+
+def _packed(values: Any) -> bytes | None:
+    """Serializes a buffer of float32 as an Embedding, without a Python float for each number. None for all else."""
+    try:
+        view = memoryview(values)
+    except (TypeError, ValueError, BufferError):
+        return None
+    if view.format != "f" or view.ndim != 1:
+        return None
+    # Field 1 and its length, 7 bits in each byte. All supported machines are little-endian, like protobuf.
+    head, length = bytearray(b"\x0a"), view.nbytes
+    while length > 0x7F:
+        head.append(length & 0x7F | 0x80)
+        length >>= 7
+    return bytes([*head, length]) + view.tobytes()
 
 
 def to_content(picture: Any) -> bytes | pb.Embedding:

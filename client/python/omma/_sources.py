@@ -1,11 +1,11 @@
-"""Reads the sources of an ingest: folders, files, tables, datasets and iterables."""
+"""Reads the sources of an ingest: folders, files, tables, Parquet files, datasets and iterables."""
 
 from __future__ import annotations
 
 import os
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
 from typing import Any, Protocol, TypeAlias
@@ -34,14 +34,16 @@ Source: TypeAlias = str | os.PathLike[str] | Table | Iterable[_Entry]
 
 - a folder: all pictures in it and its subfolders. The id of a picture is its path in the folder;
 - an iterable of paths, which are also the ids, `(id, picture)`, `(id, picture, attributes)`, or dicts;
-- a pandas DataFrame or a Hugging Face dataset.
+- a pandas DataFrame or a Hugging Face dataset;
+- the path of a `.parquet` file, or an iterable of such paths. Requires pyarrow. They are tables, in which `embeddings` is a
+  struct. The row numbers of files in an iterable follow their paths: `part-1.parquet#0`.
 
 Dicts, tables and datasets need a column `picture`, `image`, `path`, `file`, `filename` or `embedding`. The column `id` has
 the id; if it is missing, the id is the path or the row number. All other columns become attributes, except for
 `embeddings` with dicts and `boxes` with lists of rectangles: see `CollectionWrites.put`."""
 
 _PICTURE_COLUMNS = ("picture", "image", "embedding", "path", "file", "filename")
-_TABLES = (".csv", ".tsv", ".json", ".jsonl", ".parquet", ".xlsx")
+_TABLES = (".csv", ".tsv", ".json", ".jsonl", ".xlsx")
 
 
 @dataclass(frozen=True)
@@ -56,6 +58,8 @@ class Item:
     """Why the picture cannot be read, if that is already known."""
     reason: str | None = None
     """The reason of the error."""
+    embeddings: Mapping[str, Any] | None = None
+    """By the names of their models, for a source that may also have an attribute `embeddings`."""
 
 
 @dataclass
@@ -81,6 +85,8 @@ def open_source(source: Any) -> Items:
             raise invalid_argument(
                 f"{path} is a table; read it first, for example with pandas.read_csv, and pass the DataFrame"
             )
+        if path.is_file() and _is_parquet(path):
+            return _read_parquet(path)
         if path.is_file():
             return Items([Item(path.name, path)], 1, has_made_ids=True)
         if "://" in str(source):
@@ -100,7 +106,19 @@ def open_source(source: Any) -> Items:
         )
         raise invalid_argument(f"cannot ingest an object of type {type(source).__name__}; pass {hint}")
     total = len(source) if hasattr(source, "__len__") else None
-    return Items((_to_item(number, entry) for number, entry in enumerate(source)), total)
+    if isinstance(source, (list, tuple, set)) and any(map(_is_parquet, source)):
+        # This also finds a bad file before the first image is sent.
+        total = sum(_read_parquet(entry).total or 0 if _is_parquet(entry) else 1 for entry in source)
+    return Items(_read_entries(source), total)
+
+
+def _read_entries(entries: Iterable[Any]) -> Iterator[Item]:
+    for number, entry in enumerate(entries):
+        if _is_parquet(entry):
+            # Ids that are made of row numbers must not depend on the order of the files: a glob has none.
+            yield from _read_parquet(entry, f"{Path(entry).as_posix()}#").items
+        else:
+            yield _to_item(number, entry)
 
 
 def _to_item(number: int, entry: Any) -> Item:
@@ -117,7 +135,7 @@ def _to_item(number: int, entry: Any) -> Item:
     raise invalid_argument(f"entry {number} of the source is of type {type(entry).__name__}, but must be {expected}")
 
 
-def _item(number: int, image_id: Any, picture: Any, attributes: Mapping[str, Any] | None = None) -> Item:
+def _item(number: int | str, image_id: Any, picture: Any, attributes: Mapping[str, Any] | None = None) -> Item:
     if is_missing(image_id):
         return Item(f"entry {number}", None, error="it has no id")
     # pandas turns integers into floats if one of them is missing.
@@ -125,7 +143,7 @@ def _item(number: int, image_id: Any, picture: Any, attributes: Mapping[str, Any
     return Item(str(int(image_id) if is_integer else image_id), picture, attributes)
 
 
-def _row_to_item(number: int, row: Mapping[Any, Any], picture_column: str | None = None) -> Item:
+def _row_to_item(number: int | str, row: Mapping[Any, Any], picture_column: str | None = None) -> Item:
     column = picture_column or next((name for name in _PICTURE_COLUMNS if not is_missing(row.get(name))), None)
     if column is None and embeddings_in(row):
         return _item(number, row.get("id", number), None, {name: value for name, value in row.items() if name != "id"})
@@ -149,6 +167,34 @@ def _read_table(table: Any) -> Items:
         raise invalid_argument(f"the table needs one of the columns {', '.join(_PICTURE_COLUMNS)}; {hint}")
     rows = (dict(zip(columns, row, strict=True)) for row in table.itertuples(index=False, name=None))
     return Items((_row_to_item(number, row) for number, row in enumerate(rows)), len(table))
+
+
+def _is_parquet(entry: Any) -> bool:
+    return isinstance(entry, (str, os.PathLike)) and extension(os.fspath(entry)) == "parquet"
+
+
+def _read_parquet(path: str | os.PathLike[str], number_prefix: str = "") -> Items:
+    from omma import _parquet
+
+    total, columns, pictures = _parquet.describe(path)
+    picture_column = pictures[0] if pictures and not {*columns} & {"picture", "image", "embedding"} else None
+    if len({*columns}) < len(columns):
+        raise invalid_argument(f"{path} has several columns with one name: {', '.join(columns)}")
+    if not (picture_column or {*columns} & {*_PICTURE_COLUMNS, "embeddings"}):
+        raise invalid_argument(f"{path} needs one of the columns {', '.join(_PICTURE_COLUMNS)}; it has {', '.join(columns)}")
+
+    def items() -> Iterator[Item]:
+        for number, (row, attributes, embeddings) in enumerate(_parquet.rows(path)):
+            if embeddings:
+                row["embeddings"] = embeddings
+            item = _row_to_item(f"{number_prefix}{number}", row, picture_column)
+            attributes = {**(item.attributes or {}), **({"embeddings": None} if embeddings else {}), **attributes}
+            if isinstance(attributes.get("embedding"), memoryview):
+                yield Item(item.id, None, error="it has a picture and an embedding; your own go into the struct embeddings")
+            else:
+                yield replace(item, attributes=attributes, embeddings=embeddings)
+
+    return Items(items(), total)
 
 
 def _read_dataset(dataset: Any) -> Items:

@@ -60,6 +60,8 @@ def to_proto(name: str, value: Any) -> pb.AttributeValue:
     if type(value).__module__ == "numpy":
         value = _from_numpy(value)
     match value:
+        case pb.AttributeValue():
+            return value
         case bool():
             return pb.AttributeValue(bool_value=value)
         case int() if value in _INTEGERS:

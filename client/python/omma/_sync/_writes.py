@@ -111,8 +111,8 @@ class CollectionWrites(CollectionCalls):
     ) -> Report:
         """Stores many images.
 
-        - `source`: a folder, a DataFrame, a Hugging Face dataset, or an iterable of `(id, picture)` or `(id, picture,
-          attributes)`. See `Source`.
+        - `source`: a folder, a DataFrame, a Hugging Face dataset, Parquet files, or an iterable of `(id, picture)` or
+          `(id, picture, attributes)`. See `Source`.
         - `prefix`: prepended to each id, such as `camera-b/`.
         - `attributes`: a function that returns more attributes for an id.
         - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another

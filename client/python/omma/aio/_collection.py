@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import os
 import warnings
 from asyncio import to_thread
 from collections.abc import AsyncIterator, Iterable, Mapping
@@ -11,6 +12,7 @@ from typing import Any
 from omma import _filters, _queries
 from omma._filters import Where
 from omma._pictures import Picture
+from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._queries import Models, Order, Part, Query
 from omma._settings import new_request_id
@@ -278,6 +280,42 @@ class Collection(CollectionWrites, CollectionModels):
         images = Images((Image._from_proto(image) for image in response.images), self._thumbnails)
         images.next_page = response.next_page_token
         return images
+
+    async def to_parquet(
+        self, path: str | os.PathLike[str], where: Where | None = None, *, progress: bool | None = None
+    ) -> int:
+        """Writes the images that satisfy the filter to a file that `ingest` reads. Returns their number. Requires pyarrow.
+
+        The columns are `id`, `embedding` and `embeddings` (a struct) as in `Image`, and the attributes, including those of
+        the pictures' files. What an image lacks is null. An attribute that is named like one of the first is in a column
+        such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of them, and
+        `ingest` restores them. Thumbnails, regions, colours and duplicates are left out: `omma backup` keeps everything.
+
+        Memory stays constant; the disk needs about twice the file's size meanwhile. The file appears, or replaces an older
+        one, only when it is complete.
+        """
+        from omma._export import export_to
+
+        request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(where), **self._read_options())
+        request.page_size, request.include_embedding = _MAX_PAGE_SIZE, True
+        line = ProgressLine(progress)
+        try:
+            with export_to(path) as export:
+                while True:
+                    page = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
+                    await to_thread(export.add, page)
+                    line.show(f"{export.count:,} images")
+                    if not page.next_page_token:
+                        break
+                    request.page_token = page.next_page_token
+                renamed = await to_thread(export.write)
+        finally:
+            line.clear()
+        warn_about_unknown(page.unknown_attributes)
+        if renamed:
+            message = f"attributes with several types or reserved names have other columns: {', '.join(renamed)}"
+            warnings.warn(message, stacklevel=2)
+        return export.count
 
     async def count(self, where: Where | None = None) -> int:
         """Returns the number of images that satisfy the filter, or of all images."""
