@@ -79,6 +79,10 @@ pub struct ShardArgs {
     /// Search a collection exactly, without its graph, while a group has fewer images of it than this.
     #[arg(long, default_value_t = DEFAULT_EXACT_BELOW, value_name = "IMAGES")]
     pub exact_search_below: usize,
+    /// Once the index of a vector takes more memory than this in one group, it keeps only one bit for each number, and
+    /// searches read the exact embeddings of their best candidates from disk. Never, if left out.
+    #[arg(long, value_name = "MIB")]
+    pub codes_above_mib: Option<usize>,
     /// Refuse writes while more images than this, per collection and group, are waiting to enter the HNSW graph.
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
@@ -232,6 +236,7 @@ impl ShardArgs {
                 index_threads: cores() + 1,
                 expansion_search: self.ef_search as usize,
                 exact_below: self.exact_search_below,
+                codes_above_bytes: self.codes_above_mib.map_or(usize::MAX, |mib| mib.saturating_mul(1 << 20)),
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),
             },

@@ -13,6 +13,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
 use omma_integration_tests::storm::{Report, StormOptions, cluster_options, filling, run};
@@ -22,6 +23,11 @@ use serde_json::json;
 /// Seeds that always run.
 const SEEDS: [u64; 1] = [1];
 const CLIENTS: usize = 6;
+
+/// Even a small index keeps codes.
+fn with_codes(options: ClusterOptions) -> ClusterOptions {
+    options.shard_flags(&["--codes-above-mib", "0"])
+}
 
 fn told(seed: u64, report: &Report) -> serde_json::Value {
     json!({
@@ -50,6 +56,15 @@ async fn fixed_seeds() -> Result<()> {
         let report = run(cluster_options("storm"), &storm).await?;
         note!("storm: {}", told(seed, &report));
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn indexes_of_codes() -> Result<()> {
+    let storm =
+        StormOptions { seed: seed("codes"), lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
+    let report = run(with_codes(cluster_options("codes_storm")), &storm).await?;
+    note!("storm with codes: {}", told(storm.seed, &report));
     Ok(())
 }
 
@@ -85,7 +100,8 @@ async fn many_storms() -> Result<()> {
     let mut failed = Vec::new();
     for seed in (0..storms).map(|i| first.wrapping_add(i)) {
         let storm = StormOptions { seed, lasts: Duration::from_secs(seconds), clients: CLIENTS, only_kills: false };
-        let line = match run(cluster_options("many_storms"), &storm).await {
+        let options = cluster_options("many_storms");
+        let line = match run(if seed % 2 == 0 { with_codes(options) } else { options }, &storm).await {
             Ok(report) => told(seed, &report),
             Err(error) => {
                 note!("storm FAILED: {error:#}");

@@ -41,8 +41,13 @@ fn root<'s>(spans: &'s [Span], name: &str) -> Result<&'s Span> {
 
 fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
     let encode = child(spans, rpc, SHARD, "encode")?;
-    for step in ["decode queue", "decode", "inference queue", "inference"] {
+    for step in ["decode queue", "decode"] {
         child(spans, encode, SHARD, step)?;
+    }
+    // The model runs on the middle of the picture, and on all of it.
+    for step in ["inference queue", "inference"] {
+        let runs = children(spans, encode, step).into_iter().filter(|run| within(run, encode, SHARD).is_ok()).count();
+        ensure!(runs == 2, "{runs} children {step:?} of \"encode\"");
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
 use super::int8::prefetch;
-use super::quantize::Query;
+use super::query::Query;
 use super::rows::View;
 
 /// A row and its score in one number. The better of two rows is the greater number.
@@ -101,7 +101,7 @@ pub(super) type Accept<'a> = &'a dyn Fn(usize) -> bool;
 /// Settings of a search.
 pub(super) struct BeamSearch<'a> {
     pub(super) view: &'a View,
-    pub(super) query: &'a Query,
+    pub(super) query: &'a Query<'a>,
     /// Number of candidates to keep (HNSW's ef). More improve recall.
     pub(super) ef: usize,
     /// `None` accepts all rows.

@@ -1,5 +1,5 @@
-//! Builds the graph with usearch, which chooses the links. No other file names usearch. Its index stores the address of each embedding
-//! instead of the embedding.
+//! Builds the graph with usearch, which chooses the links. No other file names usearch. Its items are the numbers of the rows, and
+//! its metric looks these up.
 //!
 //! After each batch of inserts the changed links are copied to [`Graph`]. Searches never call usearch: its `reserve` and `load` move
 //! memory that its searches read (2.26.6).
@@ -8,25 +8,23 @@ use std::collections::HashSet;
 
 use usearch::{Index, IndexOptions, MetricKind, ScalarKind, VectorType};
 
-use super::engine_format;
 use super::graph::Graph;
-use super::quantize::dot_of_rows;
-use super::rows::{Layout, View};
+use super::rows::View;
 use super::{IndexConfig, IndexError};
 
-/// Initial capacity; doubled when full.
-const FIRST_CAPACITY: usize = 1024;
-/// Size of an item of the engine, which is the address of an embedding.
-pub(super) const ADDRESS: usize = size_of::<usize>();
+/// Initial capacity. It grows by a quarter when it is reached: unused capacity takes memory, too.
+const FIRST_CAPACITY: usize = 64;
+/// An item of the engine: the number of a row.
+type Item = [i8; size_of::<u32>()];
 
-/// Builds one graph. Its rows must not move while this lives.
+/// Builds one graph.
 pub(super) struct Builder {
     index: Index,
     config: IndexConfig,
     /// See [`Builder::levels`].
     levels: Vec<u8>,
-    /// `false` until the engine has the restored graph.
-    is_loaded: bool,
+    /// What [`Builder::save`] has returned, until the engine has loaded it.
+    saved: Vec<u8>,
 }
 
 impl Builder {
@@ -37,8 +35,8 @@ impl Builder {
         if config.connectivity < 2 {
             return Err(IndexError::Config("connectivity must be at least 2"));
         }
-        let mut index = Index::new(&IndexOptions {
-            dimensions: ADDRESS,
+        let index = Index::new(&IndexOptions {
+            dimensions: size_of::<Item>(),
             metric: MetricKind::IP,
             quantization: ScalarKind::I8,
             connectivity: config.connectivity,
@@ -47,14 +45,30 @@ impl Builder {
             multi: false,
         })
         .map_err(engine_error)?;
-        compare_by_address(&mut index, config.layout())?;
-        Ok(Self { index, config: config.clone(), levels: Vec::new(), is_loaded: true })
+        Ok(Self { index, config: config.clone(), levels: Vec::new(), saved: Vec::new() })
     }
 
-    /// A builder of a restored graph, of which it needs [`Builder::levels`].
-    pub(super) fn restore(config: &IndexConfig, levels: Vec<u8>) -> Result<Self, IndexError> {
-        let is_loaded = levels.iter().all(|levels| *levels == 0);
-        Ok(Self { levels, is_loaded, ..Self::new(config)? })
+    /// A builder of a restored graph, from what [`Builder::levels`] and [`Builder::save`] have returned.
+    pub(super) fn restore(config: &IndexConfig, levels: Vec<u8>, mut saved: Vec<u8>) -> Result<Self, IndexError> {
+        let engines = saved.len().saturating_sub(blake3::OUT_LEN);
+        if saved[engines..] != *seal(&levels, &saved[..engines]).as_bytes() {
+            return Err(IndexError::Checkpoint("a graph of other rows, or of another version of usearch".into()));
+        }
+        saved.truncate(engines);
+        Ok(Self { levels, saved, ..Self::new(config)? })
+    }
+
+    /// The engine's own file, sealed together with the `levels` that are saved beside it.
+    pub(super) fn save(&self, levels: &[u8]) -> Result<Vec<u8>, IndexError> {
+        let length = if self.index.size() == 0 { self.saved.len() } else { self.index.serialized_length() };
+        let mut saved = Vec::with_capacity(length + blake3::OUT_LEN);
+        saved.extend(&self.saved);
+        if self.index.size() > 0 {
+            saved.resize(length, 0);
+            self.index.save_to_buffer(&mut saved).map_err(engine_error)?;
+        }
+        saved.extend(seal(levels, &saved).as_bytes());
+        Ok(saved)
     }
 
     /// How many levels the node of each row has; 0 if the row has none. There may be fewer of them than rows.
@@ -63,16 +77,13 @@ impl Builder {
     }
 
     /// Loads a restored graph into the engine before the first insert: searches do not need it there.
-    fn load(&mut self, view: &View, graph: &Graph) -> Result<(), IndexError> {
-        if self.is_loaded {
-            return Ok(());
+    fn load(&mut self) -> Result<(), IndexError> {
+        if !self.saved.is_empty() {
+            self.index.load_from_buffer(&self.saved).map_err(engine_error)?;
+            // Loading resets it to its default.
+            self.index.change_expansion_add(self.config.expansion_add);
+            self.saved = Vec::new();
         }
-        let bytes = engine_format::write(&self.levels, self.config.connectivity, view, graph);
-        self.index.load_from_buffer(&bytes).map_err(engine_error)?;
-        // Loading resets these two to their defaults.
-        self.index.change_expansion_add(self.config.expansion_add);
-        compare_by_address(&mut self.index, self.config.layout())?;
-        self.is_loaded = true;
         Ok(())
     }
 
@@ -86,18 +97,19 @@ impl Builder {
         threads: usize,
         graph: &Graph,
     ) -> Result<Vec<(usize, usize)>, IndexError> {
-        self.load(view, graph)?;
+        self.load()?;
+        compare_rows_of(view.clone(), &mut self.index)?;
         let need = self.index.size() + rows.len();
         if need > self.index.capacity() {
-            let capacity = need.max(2 * self.index.capacity()).max(FIRST_CAPACITY);
+            let capacity = need.max(self.index.capacity() + self.index.capacity() / 4).max(FIRST_CAPACITY);
             self.index.reserve_capacity_and_threads(capacity, self.config.threads).map_err(engine_error)?;
         }
         let index = &self.index;
         in_parallel(rows, threads, |rows| {
             let new = rows.iter().filter(|row| !index.contains(**row as u64));
             new.copied().try_for_each(|row| {
-                let address = view.address(row).to_ne_bytes().map(u8::cast_signed);
-                index.add(row as u64, &address).map_err(engine_error)
+                let item: Item = (row as u32).to_le_bytes().map(u8::cast_signed);
+                index.add(row as u64, &item).map_err(engine_error)
             })
         })?;
         Ok(self.publish(view, rows, graph))
@@ -133,7 +145,7 @@ impl Builder {
         unlinked.dedup();
         graph.set_temporary_entry_points(unlinked);
         new.into_iter().for_each(|(row, level, links)| graph.link(view, row, level, links.into_iter()));
-        let mut highest = self.levels.iter().copied().max().unwrap_or_default();
+        let mut highest = graph.entry_point().map_or(0, |row| self.levels[row]);
         self.levels.resize(view.len(), 0);
         for (row, level) in levels {
             self.levels[row] = level as u8 + 1;
@@ -146,14 +158,23 @@ impl Builder {
     }
 }
 
-/// Sets a metric that compares the embeddings at two addresses.
+/// Sets a metric that compares the rows of two items. `view` must have all rows that the engine has or gets.
 #[allow(unsafe_code)]
-fn compare_by_address(index: &mut Index, layout: Layout) -> Result<(), IndexError> {
-    // SAFETY: the engine has items of `ADDRESS` bytes only, and calls the metric with pointers to two of them. Each is the address of a
-    // row of this layout from `View::address`, and the rows live as long as the builder.
-    let row = move |at: *const i8| unsafe { layout.row_at(at.cast::<usize>().read_unaligned()) };
-    let distance = move |a, b| 1.0 - dot_of_rows(&row(a), &row(b));
-    i8::change_metric(index, Box::new(distance)).map_err(engine_error)
+fn compare_rows_of(view: View, index: &mut Index) -> Result<(), IndexError> {
+    // SAFETY: the engine calls the metric with pointers to two of its items.
+    let row = |at: *const i8| u32::from_le_bytes(unsafe { at.cast::<Item>().read() }.map(i8::cast_unsigned)) as usize;
+    i8::change_metric(index, Box::new(move |a, b| 1.0 - view.dot_of_rows(row(a), row(b)))).map_err(engine_error)
+}
+
+/// The engine follows the links in its file without checks. So it only gets one that this version has written, for these rows.
+fn seal(levels: &[u8], file: &[u8]) -> blake3::Hash {
+    let mut hasher = blake3::Hasher::new();
+    hasher
+        .update(usearch::version().as_bytes())
+        .update(&levels.len().to_le_bytes())
+        .update(levels)
+        .update(file)
+        .finalize()
 }
 
 fn engine_error(error: impl std::fmt::Display) -> IndexError {
@@ -197,8 +218,11 @@ mod tests {
         // Not all rows become nodes, and these not in their order.
         let nodes: Vec<usize> = (0..500).rev().filter(|row| row % 7 != 0).collect();
         built.insert(&view, &nodes, 2, &graph).unwrap();
-        let mut restored = Builder::restore(&config, built.levels().to_vec()).unwrap();
-        restored.load(&view, &graph).unwrap();
+        let saved = built.save(built.levels()).unwrap();
+        let mut restored = Builder::restore(&config, built.levels().to_vec(), saved.clone()).unwrap();
+        assert_eq!(restored.save(built.levels()).unwrap(), saved);
+        assert!(Builder::restore(&config, built.levels()[1..].to_vec(), saved).is_err());
+        restored.load().unwrap();
         assert_eq!(restored.index.size(), nodes.len());
         assert!(built.levels().iter().any(|levels| *levels > 2));
         for row in nodes {

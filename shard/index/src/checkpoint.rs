@@ -1,13 +1,15 @@
 //! The file format of an index: its embeddings, and the graph over them.
 //!
-//! `OMIX`, u32 version, u32 dimension, u32 whether rows have low bytes; u64 number of rows, duplicates, extra links, checked rows.
-//! For each row its key (u64), two scales (f32), high bytes, low bytes. For each duplicate the rows (u32) of the original and of itself.
-//! For each of [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row the number (u8) of levels on which it has links, 0
-//! if it is not in the graph. For each of these levels, row by row, the number of links and the rows that they lead to (u32). All numbers
-//! are little-endian.
+//! `OMIX`, u32 version, u32 dimension, u32 form of the rows; u64 number of rows, duplicates, extra links, checked rows. If the rows are
+//! codes, their centre (f32). For each row its key (u64), two scales (f32), high bytes or code, low bytes. For each duplicate the rows
+//! (u32) of the original and of itself. For each of [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row
+//! the number (u8) of levels on which it has links, 0 if it is not in the graph. For each of these levels, row by row, the number of links
+//! and the rows that they lead to (u32). Then the length (u64) and the bytes of [`Builder::save`]. All numbers are little-endian.
 
-use std::io::Read;
+use std::io::{BufWriter, Read, Write};
 
+use super::builder::Builder;
+use super::codes::Quantiser;
 use super::generation::IndexGeneration;
 use super::graph::Graph;
 use super::memory::{signed, unsigned};
@@ -17,47 +19,55 @@ use super::{IndexConfig, IndexError};
 
 const MAGIC: &[u8; 4] = b"OMIX";
 /// Earlier versions had another graph, or none of the extra links. Such an index is rebuilt from the records.
-const VERSION: u32 = 7;
+const VERSION: u32 = 8;
+/// The form of rows that are codes. That of others is 1 if they have low bytes, and else 0.
+const CODES: u32 = 2;
 /// Bytes of a row's key and scales.
 const ROW_HEAD: usize = 16;
 
-/// Serialises the first rows, as many as `levels`, and their graph. `levels`: see [`Builder::levels`](super::builder::Builder::levels).
-/// `last_pass_rows`: see [`super::live::LiveIndex::verify`].
-pub(super) fn write(config: &IndexConfig, graph: &Graph, view: &View, levels: &[u8], last_pass_rows: usize) -> Vec<u8> {
-    let indexed_rows = levels.len();
-    let (layout, extra): (_, Vec<(u32, u32)>) = (config.layout(), graph.extra().pairs().collect());
+/// Serialises the first rows, as many as `levels`, and their graph. `levels`: see [`Builder::levels`]. `last_pass_rows`: see
+/// [`super::live::LiveIndex::verify`].
+pub(super) fn write(
+    of: &IndexGeneration,
+    builder: &Builder,
+    levels: &[u8],
+    last_pass_rows: usize,
+    out: &mut dyn Write,
+) -> std::io::Result<()> {
+    let (graph, view, mut out) = (&of.graph, of.rows.view(), BufWriter::with_capacity(1 << 20, out));
+    let extra: Vec<(u32, u32)> = graph.extra().pairs().collect();
     let copies: Vec<(u32, u32)> = {
         let copies = graph.copies.read();
         copies.iter().flat_map(|(original, copies)| copies.iter().map(|copy| (*original, *copy))).collect()
     };
-    let mut bytes = Vec::with_capacity(indexed_rows * (layout.row_bytes() + 16) + 64);
-    bytes.extend_from_slice(MAGIC);
-    for number in [VERSION, layout.dimension as u32, u32::from(layout.low)] {
-        bytes.extend_from_slice(&number.to_le_bytes());
-    }
-    for number in [indexed_rows, copies.len(), extra.len(), last_pass_rows] {
-        bytes.extend_from_slice(&(number as u64).to_le_bytes());
-    }
-    for number in 0..indexed_rows {
+    let form = view.quantiser().map_or(u32::from(view.layout.low), |_| CODES);
+    out.write_all(MAGIC)?;
+    out.write_all([VERSION, of.config.dimension as u32, form].map(u32::to_le_bytes).as_flattened())?;
+    out.write_all(
+        [levels.len(), copies.len(), extra.len(), last_pass_rows].map(|n| (n as u64).to_le_bytes()).as_flattened(),
+    )?;
+    view.quantiser().iter().flat_map(|of| &of.centre).try_for_each(|number| out.write_all(&number.to_le_bytes()))?;
+    for number in 0..levels.len() {
         let row = view.row(number);
-        bytes.extend_from_slice(&view.key(number).to_le_bytes());
-        bytes.extend([row.scales.whole, row.scales.high].into_iter().flat_map(f32::to_le_bytes));
-        bytes.extend_from_slice(unsigned(row.high));
-        bytes.extend_from_slice(unsigned(row.low.unwrap_or_default()));
+        out.write_all(&view.key(number).to_le_bytes())?;
+        out.write_all([row.scales.whole, row.scales.high].map(f32::to_le_bytes).as_flattened())?;
+        out.write_all(unsigned(row.high))?;
+        out.write_all(unsigned(row.low.unwrap_or_default()))?;
     }
-    for row in copies.into_iter().chain(extra).flat_map(<[u32; 2]>::from) {
-        bytes.extend_from_slice(&row.to_le_bytes());
-    }
-    bytes.extend_from_slice(levels);
+    copies.into_iter().chain(extra).flat_map(<[u32; 2]>::from).try_for_each(|row| out.write_all(&row.to_le_bytes()))?;
+    out.write_all(levels)?;
     for (row, own_levels) in levels.iter().enumerate() {
         for level in 0..*own_levels {
-            let mut links = graph.links(view, row, usize::from(level));
+            let mut links = graph.links(&view, row, usize::from(level));
             // After a failed insert some lead to rows that are not in the graph.
             links.retain(|to| levels.get(*to as usize).is_some_and(|levels| *levels > level));
-            bytes.extend([links.len() as u32].iter().chain(&links).flat_map(|number| number.to_le_bytes()));
+            [links.len() as u32].iter().chain(&links).try_for_each(|number| out.write_all(&number.to_le_bytes()))?;
         }
     }
-    bytes
+    let saved = builder.save(levels).map_err(std::io::Error::other)?;
+    out.write_all(&(saved.len() as u64).to_le_bytes())?;
+    out.write_all(&saved)?;
+    out.flush()
 }
 
 /// Reads what [`write`] wrote. Also returns `last_pass_rows`.
@@ -69,11 +79,14 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
     if input.small()? != VERSION {
         return Err(damaged("another version"));
     }
-    if [input.small()?, input.small()?] != [layout.dimension as u32, u32::from(layout.low)] {
+    let [dimension, form] = [input.small()?, input.small()?];
+    if dimension as usize != layout.dimension || ![u32::from(layout.low), CODES].contains(&form) {
         return Err(damaged("another dimension or quantization"));
     }
     let [count, copies, extra, last_pass_rows] = [input.large()?, input.large()?, input.large()?, input.large()?];
-    let (rows, graph) = (Rows::new(layout), Graph::default());
+    let rows =
+        if form == CODES { Rows::of_codes(layout, read_quantiser(&mut input, dimension)?) } else { Rows::new(layout) };
+    let (layout, graph) = (rows.layout, Graph::default());
     let mut row = vec![0; ROW_HEAD + layout.dimension * (1 + usize::from(layout.low))];
     for _ in 0..count {
         read_row(&mut input, &mut row, layout, &rows)?;
@@ -90,7 +103,21 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
         graph.add_extra([pair()?]);
     }
     let levels = read_links(&mut input, config.connectivity, &rows.view(), &graph)?;
-    Ok((IndexGeneration::restore(config, rows, graph, levels)?, last_pass_rows.min(count)))
+    let (length, mut saved) = (input.large()?, Vec::new());
+    // Reserved at once, as far as that is plausible: a vector that grows may take twice its size.
+    saved.reserve_exact(length.min(count * 4 * layout.row_bytes()));
+    input.0.take(length as u64).read_to_end(&mut saved).map_err(damaged)?;
+    graph.set_indexed_rows(count);
+    Ok((IndexGeneration::of(config, rows, graph, Builder::restore(config, levels, saved)?), last_pass_rows.min(count)))
+}
+
+fn read_quantiser(input: &mut Input<impl Read>, dimension: u32) -> Result<Quantiser, IndexError> {
+    let centre = (0..dimension).map(|_| input.small().map(f32::from_bits)).collect::<Result<Vec<_>, _>>()?;
+    centre
+        .iter()
+        .all(|number| number.abs() < 2.0)
+        .then(|| Quantiser::new(centre))
+        .ok_or_else(|| damaged("an invalid centre"))
 }
 
 /// Fills `graph`. Returns the number of levels of each row.

@@ -17,6 +17,7 @@ pub fn graph(bytes: &[u8]) {
         expansion_add: 16,
         expansion_search: 16,
         exact_below: 0,
+        codes_above_bytes: usize::MAX,
         threads: 4,
         dimension: 4,
     };
@@ -25,5 +26,5 @@ pub fn graph(bytes: &[u8]) {
     let _ = index.search(&[0.5; 4], 10);
     index.insert(u64::MAX, [0.5; 4]);
     index.link(10).unwrap_or_else(|e| panic!("{e}"));
-    index.export();
+    index.export(&mut std::io::sink()).unwrap_or_else(|e| panic!("{e}"));
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::RwLock;
 
 use super::beam_search::{BeamSearch, BestRows, Scored};
-use super::quantize::{Query, dot_of_rows};
+use super::query::Query;
 use super::rows::View;
 
 /// Candidates of a quick search, which is enough to reach nearly every row.
@@ -45,7 +45,7 @@ pub(super) struct Graph {
     pub(super) copies: RwLock<HashMap<u32, Vec<u32>>>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct UpperLevels {
     /// The entry point: a row of the highest level.
     entry: Option<usize>,
@@ -64,6 +64,12 @@ struct Unlinked {
 }
 
 impl Graph {
+    /// The same graph, for other rows with the same numbers and links. Nothing may be inserted meanwhile.
+    pub(super) fn copy(&self) -> Self {
+        let (upper, copies) = (self.upper.read().clone().into(), self.copies.read().clone().into());
+        Self { indexed_rows: self.indexed_rows().into(), upper, extra: self.extra().into(), copies }
+    }
+
     pub(super) fn indexed_rows(&self) -> usize {
         self.indexed_rows.load(Ordering::Acquire)
     }
@@ -93,6 +99,10 @@ impl Graph {
             .and_then(|level| level.get(&(row as u32)))
             .map(|links| links.to_vec())
             .unwrap_or_default()
+    }
+
+    pub(super) fn entry_point(&self) -> Option<usize> {
+        self.upper.read().entry
     }
 
     /// Makes `row`, which is on the highest level, the entry point.
@@ -158,7 +168,7 @@ impl Graph {
     /// are missing: links from the nearest rows that it finds, or an entry point if later searches might not visit these.
     pub(super) fn repair_links_for(&self, view: &View, row: usize, ef: usize) -> Option<Vec<(u32, u32)>> {
         const LINKS: usize = 3;
-        let query = Query::new(&view.embedding(row));
+        let query = Query::of_row(view, row);
         let own = query.score(&view.row(row));
         // Rejecting the row ends the search as soon as it finds it.
         let is_other = |other: usize| other != row;
@@ -189,8 +199,7 @@ impl Graph {
     /// Whether links lead from one row to another, each step nearer to it, so that a search for the latter that visits the former finds
     /// it. `false` if that is not certain: of many nearly equal rows a search keeps too few to visit each step.
     pub(super) fn leads_to(view: &View, from: usize, to: usize) -> bool {
-        let wanted = view.row(to);
-        let score = |row| Scored::new(row, dot_of_rows(&view.row(row), &wanted));
+        let score = |row| Scored::new(row, view.dot_of_rows(row, to));
         let mut nearest = score(from);
         while nearest.score() < NEARLY_EQUAL {
             let links = || view.neighbours(nearest.row());
@@ -208,7 +217,7 @@ impl Graph {
 
     /// Finds another row of the graph with exactly the same embedding.
     pub(super) fn original_of(&self, view: &View, row: usize) -> Option<usize> {
-        let query = Query::new(&view.embedding(row));
+        let query = Query::of_row(view, row);
         let walk = BeamSearch { view, query: &query, ef: QUICK_EF, accept: None, max_rejected: usize::MAX };
         let (found, wanted) = (self.search(&walk)?, view.row(row));
         let same = |other: &usize| {

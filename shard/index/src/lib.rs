@@ -1,7 +1,7 @@
 //! The indexes of one collection in one replica: a vector index, and an index of [`attributes`] for filters.
 //!
 //! A [`LiveIndex`] keeps all embeddings in contiguous memory. An HNSW graph covers most of them; searches scan the rest, which
-//! still waits for the graph. The index knows keys and unit vectors only: no stores, records or Raft.
+//! still waits for the graph. A large index can keep only short codes of them. The index knows keys and unit vectors only: no stores, records or Raft.
 //!
 //! Keys ascend in the order in which records are written, and never repeat. A key may have several vectors. 0 is not a key; it means "none yet".
 
@@ -14,22 +14,27 @@ mod allow_list;
 mod beam_search;
 mod builder;
 mod checkpoint;
+mod codes;
 #[allow(unsafe_code)]
 mod dot;
-mod engine_format;
 #[doc(hidden)]
 pub mod fuzzing;
 mod generation;
 mod graph;
-// `int8`, `memory` and `rows` use vector instructions, and memory that is read while other parts of it are written.
+// `hamming`, `int8`, `memory` and `rows` use vector instructions, and memory that is read while other parts of it are written.
+#[allow(unsafe_code)]
+mod hamming;
 #[allow(unsafe_code)]
 mod int8;
 mod live;
 #[allow(unsafe_code)]
 mod memory;
 mod quantize;
+mod query;
+mod rotation;
 #[allow(unsafe_code)]
 mod rows;
+mod search;
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +43,7 @@ use omma_common::topk::Ranked;
 
 pub use allow_list::AllowList;
 pub use dot::dot;
-pub use live::{Export, IndexStats, LiveIndex, SearchOptions};
+pub use live::{Exported, IndexStats, LiveIndex, SearchOptions};
 
 use rows::Layout;
 
@@ -65,7 +70,7 @@ impl Quantization {
     }
 }
 
-/// Configuration of an index. All but `expansion_search`, `exact_below` and `threads` shape the graph, and must not change while it exists.
+/// Configuration of an index. All but `expansion_search`, `exact_below`, `codes_above_bytes` and `threads` shape the graph, and must not change while it exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexConfig {
     /// Numbers per embedding, at least 1.
@@ -80,6 +85,8 @@ pub struct IndexConfig {
     pub expansion_search: usize,
     /// Searches scan indexes with fewer vectors, which is faster than the graph, and exact.
     pub exact_below: usize,
+    /// Once its embeddings take more memory than this, the index replaces them by codes of one bit for each number, for good.
+    pub codes_above_bytes: usize,
     /// Threads that build the graph at most, while nobody searches.
     pub threads: usize,
 }
@@ -101,6 +108,7 @@ impl IndexConfig {
             expansion_add: 128,
             expansion_search: DEFAULT_EXPANSION_SEARCH,
             exact_below: DEFAULT_EXACT_BELOW,
+            codes_above_bytes: usize::MAX,
             threads: (2 * cores).max(4),
         }
     }
@@ -157,7 +165,8 @@ pub struct Candidate {
     pub key: u64,
     /// Inner product with the query, −1 to 1 for unit vectors; higher is nearer.
     pub score: f32,
-    /// Largest distance of `score` from the exact score, caused by rounding.
+    /// Largest distance of `score` from the exact score, caused by rounding. If the index has codes, one candidate in a hundred is
+    /// further off.
     pub error: f32,
 }
 

@@ -4,8 +4,10 @@
 //! enter the graph, older rows lose links to them: rows that lost a link are entry points of searches until other links
 //! lead to them.
 
+mod shorten;
+
 use std::collections::HashSet;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,7 +15,9 @@ use omma_common::topk::rank;
 use parking_lot::{Mutex, RwLock};
 
 use super::allow_list::AllowList;
-use super::generation::{IndexGeneration, SearchSize, nodes};
+use super::generation::{IndexGeneration, nodes};
+use super::rows::Rows;
+use super::search::SearchSize;
 use super::{Candidate, IndexConfig, IndexError, activity, checkpoint, validate};
 
 /// Share of removed vectors that triggers a rebuild: searches still visit them.
@@ -27,11 +31,9 @@ const CHUNK: usize = 1024;
 /// All rows are checked again once the graph has grown by half: new links can make old rows unreachable.
 const RECHECK_GROWTH: usize = 2;
 
-/// A serialised index, for a checkpoint.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Export {
-    /// For [`LiveIndex::restore`] under the same configuration. Not checksummed: the caller does that.
-    pub bytes: Vec<u8>,
+/// What [`LiveIndex::export`] has written.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Exported {
     /// The greatest key in it. It has every live key up to this one, and perhaps not all vectors of this one.
     pub watermark: u64,
     /// Number of vectors in it, including removed ones.
@@ -77,6 +79,8 @@ pub struct LiveIndex {
     checked: Mutex<VerifyProgress>,
     /// Held while the graph is extended, exported or replaced.
     worker: Mutex<()>,
+    /// Held while the next generation is made.
+    successor: Mutex<()>,
 }
 
 /// Progress of [`LiveIndex::verify`].
@@ -93,11 +97,11 @@ struct VerifyProgress {
 impl LiveIndex {
     /// An empty index.
     pub fn new(config: IndexConfig) -> Result<Self, IndexError> {
-        let generation = IndexGeneration::new(&config)?;
+        let generation = IndexGeneration::new(&config, Rows::new(config.layout()))?;
         Ok(Self::with_generation(config, generation, 0))
     }
 
-    /// Restores an [`Export`]. The caller removes the keys that were removed since, and inserts those from its watermark on.
+    /// Restores an export. The caller removes the keys that were removed since, and inserts those from its watermark on.
     pub fn restore(config: IndexConfig, export: impl Read) -> Result<Self, IndexError> {
         let (generation, last_pass_rows) = checkpoint::read(export, &config)?;
         Ok(Self::with_generation(config, generation, last_pass_rows))
@@ -110,6 +114,7 @@ impl LiveIndex {
             removals: AtomicU64::new(0),
             checked: Mutex::new(VerifyProgress { last_pass_rows, ..VerifyProgress::default() }),
             worker: Mutex::new(()),
+            successor: Mutex::new(()),
         }
     }
 
@@ -129,7 +134,7 @@ impl LiveIndex {
     }
 
     /// As [`LiveIndex::insert`], with several vectors for one key: searches return it once, with the best score. The greatest
-    /// key may have only its first vectors, as in an [`Export`], and then gets the others.
+    /// key may have only its first vectors, as in an export, and then gets the others.
     pub fn insert_all<'a>(&self, key: u64, embeddings: impl IntoIterator<Item = &'a [f32]>) {
         // The lock keeps a rebuild from replacing the generation before it has these rows.
         let generation = self.generation.read();
@@ -164,10 +169,12 @@ impl LiveIndex {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let ef = self.config.effective_ef(corpus_share, accuracy);
-        let wanted = k.saturating_add(self.config.quantization.extra_candidates(k, ef));
-        let size = SearchSize { ef, wanted, rows: wanted };
-        let generation = self.current();
+        let (ef, generation) = (self.config.effective_ef(corpus_share, accuracy), self.current());
+        let (ef, extra) = match generation.rows.view().quantiser() {
+            Some(_) => shorten::search_size(k, ef),
+            None => (ef, self.config.quantization.extra_candidates(k, ef)),
+        };
+        let size = SearchSize { ef, wanted: k.saturating_add(extra), rows: k.saturating_add(extra) };
         let mut seen = generation.rows.view().len();
         let mut removals = self.removals.load(Ordering::Acquire);
         let mut found = generation.search(query, size, allowed);
@@ -191,6 +198,7 @@ impl LiveIndex {
     /// Inserts up to `max` of the oldest unindexed vectors into the graph, and returns how many. For a background thread. Uses all
     /// processors while nobody searches; otherwise all indexes of the process share a quarter of them.
     pub fn link(&self, max: usize) -> Result<usize, IndexError> {
+        self.shorten_if_large()?;
         let _worker = self.worker.lock();
         self.current().link(max)
     }
@@ -222,15 +230,12 @@ impl LiveIndex {
         Ok(end - from)
     }
 
-    /// Serialises the rows that the graph covers. Searches, inserts and removals continue; [`LiveIndex::link`] waits.
-    pub fn export(&self) -> Export {
-        let _worker = self.worker.lock();
-        let generation = self.current();
+    /// Writes the rows that the graph covers, for [`LiveIndex::restore`] under the same configuration. The caller adds a checksum.
+    /// Searches, inserts and removals continue; [`LiveIndex::link`] waits.
+    pub fn export(&self, out: &mut dyn Write) -> std::io::Result<Exported> {
+        let (_worker, generation) = (self.worker.lock(), self.current());
         let last_pass_rows = self.checked.lock().last_pass_rows;
-        let levels = generation.levels();
-        let bytes =
-            checkpoint::write(&self.config, &generation.graph, &generation.rows.view(), &levels, last_pass_rows);
-        Export { bytes, watermark: watermark(&generation), count: levels.len() }
+        Ok(Exported { count: generation.export(last_pass_rows, out)?, watermark: watermark(&generation) })
     }
 
     /// Whether enough vectors were removed to make a rebuild worthwhile.
@@ -244,7 +249,8 @@ impl LiveIndex {
     /// do other work of this thread, also [`LiveIndex::link`] of this index. If it returns `false`, nothing changes, and the result is
     /// `false`.
     pub fn rebuild(&self, mut may_continue: impl FnMut() -> bool) -> Result<bool, IndexError> {
-        let (old, new) = (self.current(), IndexGeneration::new(&self.config)?);
+        let (_successor, old) = (self.successor.lock(), self.current());
+        let new = IndexGeneration::new(&self.config, old.rows.emptied())?;
         // For each row of the new generation, its row in the old one.
         let mut sources = Vec::new();
         let mut next = 0;

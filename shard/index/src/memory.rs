@@ -35,11 +35,6 @@ impl<T: Copy + Default> WriteOnce<T> {
         // SAFETY: the cells are in bounds, initialised, and by the caller's promise written by nobody any more.
         unsafe { std::slice::from_raw_parts(cells.as_ptr().cast(), cells.len()) }
     }
-
-    /// Address of an element, for [`std::ptr::with_exposed_provenance`]. It stays valid until this is dropped.
-    pub(super) fn address(&self, at: usize) -> usize {
-        self.0.as_ptr().expose_provenance() + at * size_of::<T>()
-    }
 }
 
 /// The same bytes with a sign.
@@ -95,7 +90,6 @@ mod tests {
             memory.read(2..6)
         };
         assert_eq!(read, [0, 7, 8, 0]);
-        assert_eq!(memory.address(2), memory.address(0) + 16);
         assert_eq!((signed(&[255, 1]), unsigned(&[-1, 1])), (&[-1, 1][..], &[255, 1][..]));
         assert!(atomics(5).iter().all(|x| x.load(std::sync::atomic::Ordering::Relaxed) == 0));
     }

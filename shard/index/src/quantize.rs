@@ -17,7 +17,7 @@ const ROUNDING_STD_DEV: f32 = 73.9;
 /// Standard deviations in the error bound of a row without low bytes.
 const SIGMAS: f32 = 6.0;
 
-/// Factors that turn the stored numbers of a row into those of its embedding.
+/// Factors that turn the stored numbers of a row into those of its embedding. A code has others: see [`super::codes`].
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Scales {
     /// For 16-bit numbers.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
+use super::codes::Quantiser;
 use super::int8::prefetch;
 use super::memory::{WriteOnce, atomics};
 use super::quantize::{Scales, decode, encode};
@@ -18,7 +19,7 @@ const FIRST_SEGMENT_ROWS: usize = 1024;
 /// The scales, two f32, follow the high bytes of each row.
 const SCALES_BYTES: usize = 2 * size_of::<f32>();
 
-/// A stored embedding.
+/// A stored embedding: its high bytes and perhaps its low ones, or in place of the high bytes its code.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Row<'a> {
     pub(super) high: &'a [i8],
@@ -30,6 +31,7 @@ pub(super) struct Row<'a> {
 /// Layout of rows in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Layout {
+    /// High bytes of a row.
     pub(super) dimension: usize,
     /// Whether rows have low bytes.
     pub(super) low: bool,
@@ -52,20 +54,6 @@ impl Layout {
     #[inline]
     fn high(self, at: usize) -> usize {
         at + if self.low { at / FIRST_SEGMENT_ROWS * FIRST_SEGMENT_ROWS } else { 0 }
-    }
-
-    /// Reads the row at `address`.
-    ///
-    /// # Safety
-    /// [`View::address`] returned the address for a row of this layout, and its [`Rows`] still exist.
-    pub(super) unsafe fn row_at<'a>(self, address: usize) -> Row<'a> {
-        let bytes = |address| {
-            let first = std::ptr::with_exposed_provenance::<i8>(address);
-            // SAFETY: by the caller's promise these bytes were written, and do not change.
-            unsafe { std::slice::from_raw_parts(first, self.stride()) }
-        };
-        let low = self.low.then(|| &bytes(address + FIRST_SEGMENT_ROWS * self.stride())[..self.dimension]);
-        row(bytes(address), low)
     }
 }
 
@@ -116,7 +104,8 @@ fn locate(row: usize) -> (usize, usize) {
 
 /// All rows, numbered in the order of insertion. Their keys ascend; several rows in succession may have the same one.
 pub(super) struct Rows {
-    layout: Layout,
+    pub(super) layout: Layout,
+    quantiser: Option<Arc<Quantiser>>,
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
     /// Number of written rows.
     len: AtomicUsize,
@@ -130,11 +119,34 @@ pub(super) struct Rows {
 impl Rows {
     pub(super) fn new(layout: Layout) -> Self {
         let [len, removed, keys, most_per_key] = [0, 0, 0, 1].map(AtomicUsize::new);
-        Self { layout, segments: RwLock::default(), len, removed, keys, most_per_key, writer: Mutex::new(()) }
+        Self {
+            layout,
+            quantiser: None,
+            segments: RwLock::default(),
+            len,
+            removed,
+            keys,
+            most_per_key,
+            writer: Mutex::new(()),
+        }
+    }
+
+    /// Rows that have codes, and otherwise this `layout`.
+    pub(super) fn of_codes(layout: Layout, quantiser: Quantiser) -> Self {
+        let layout = Layout { dimension: quantiser.bytes(), low: false, ..layout };
+        Self { quantiser: Some(Arc::new(quantiser)), ..Self::new(layout) }
+    }
+
+    /// No rows yet, in the form of these.
+    pub(super) fn emptied(&self) -> Self {
+        Self { quantiser: self.quantiser.clone(), ..Self::new(self.layout) }
     }
 
     /// Appends an embedding of the right dimension. Returns `false` if its key is less than the last one.
     pub(super) fn push(&self, key: u64, embedding: &[f32]) -> bool {
+        if let Some((code, scales)) = self.quantiser.as_ref().map(|quantiser| quantiser.encode(embedding)) {
+            return self.append(key, &Row { high: &code, low: None, scales });
+        }
         let (mut high, mut low) = (vec![0; self.layout.dimension], vec![0; self.layout.dimension]);
         let scales = encode(embedding, &mut high, &mut low);
         self.append(key, &Row { high: &high, low: self.layout.low.then_some(&low[..]), scales })
@@ -200,14 +212,21 @@ impl Rows {
         // Read the length first: its segments exist by then.
         let len = self.len.load(Ordering::Acquire);
         let most_per_key = self.most_per_key.load(Ordering::Relaxed);
-        View { layout: self.layout, segments: self.segments.read().clone(), len, most_per_key }
+        View {
+            layout: self.layout,
+            quantiser: self.quantiser.clone(),
+            segments: self.segments.read().clone(),
+            len,
+            most_per_key,
+        }
     }
 }
 
 /// The rows that existed when the view was made. Their removal marks and links are live.
 #[derive(Clone)]
 pub(super) struct View {
-    layout: Layout,
+    pub(super) layout: Layout,
+    quantiser: Option<Arc<Quantiser>>,
     segments: Arc<Vec<Arc<Segment>>>,
     len: usize,
     /// No key has more rows.
@@ -236,7 +255,7 @@ impl View {
         row(read(high), self.layout.low.then(|| &read(FIRST_SEGMENT_ROWS + high)[..self.layout.dimension]))
     }
 
-    /// Prefetches what [`Query::rough`](super::quantize::Query::rough) reads of a row. [`View::row`] would read the
+    /// Prefetches what [`Query::rough`](super::query::Query::rough) reads of a row. [`View::row`] would read the
     /// scales, and wait.
     #[inline]
     pub(super) fn prefetch(&self, number: usize) {
@@ -274,17 +293,17 @@ impl View {
         })
     }
 
-    /// The row's embedding, with the stored precision.
+    /// The row's embedding, with the stored precision. It must not be a code.
     pub(super) fn embedding(&self, number: usize) -> Vec<f32> {
         let row = self.row(number);
         let number = |i: usize| decode(row.high[i], row.low.map_or(0, |low| low[i])) as f32 * row.scales.whole;
         (0..self.layout.dimension).map(number).collect()
     }
 
-    /// A row's address, for [`Layout::row_at`].
-    pub(super) fn address(&self, row: usize) -> usize {
-        let (segment, at) = self.locate(row);
-        segment.bytes.address(self.layout.high(at) * self.layout.stride())
+    /// What has made the rows' codes; `None` if they have whole numbers.
+    #[inline]
+    pub(super) fn quantiser(&self) -> Option<&Quantiser> {
+        self.quantiser.as_deref()
     }
 
     #[inline]

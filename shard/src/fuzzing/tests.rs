@@ -112,6 +112,7 @@ fn a_graph(precision: u8) -> Vec<u8> {
         expansion_add: 16,
         expansion_search: 16,
         exact_below: 0,
+        codes_above_bytes: usize::MAX,
         threads: 4,
         dimension: 4,
     };
@@ -121,7 +122,9 @@ fn a_graph(precision: u8) -> Vec<u8> {
         index.insert(u64::from(i) << 12, [angle.sin() * 0.6, angle.cos() * 0.6, 0.8, 0.0]);
     }
     while index.link(100).unwrap() > 0 {}
-    index.export().bytes
+    let mut bytes = Vec::new();
+    index.export(&mut bytes).unwrap();
+    bytes
 }
 
 fn an_attribute_index() -> Vec<u8> {

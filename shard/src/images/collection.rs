@@ -32,6 +32,8 @@ pub struct ImagesConfig {
     pub expansion_search: usize,
     /// Searches scan smaller collections instead of searching their graphs.
     pub exact_below: usize,
+    /// Larger indexes keep codes: see [`omma_index::IndexConfig`].
+    pub codes_above_bytes: usize,
     /// Checkpoints are written only while the disk has enough free space.
     pub disk_space: DiskSpace,
     /// Cache of recently read records, shared by all groups.
@@ -43,7 +45,8 @@ impl Default for ImagesConfig {
         let index_threads = std::thread::available_parallelism().map_or(2, usize::from) + 1;
         let (precision, expansion_search, exact_below) = (None, DEFAULT_EXPANSION_SEARCH, DEFAULT_EXACT_BELOW);
         let (disk_space, record_cache) = (DiskSpace::unchecked(), RecordCache::new(DEFAULT_RECORD_CACHE_BYTES));
-        Self { precision, index_threads, expansion_search, exact_below, disk_space, record_cache }
+        let codes_above_bytes = usize::MAX;
+        Self { precision, index_threads, expansion_search, exact_below, codes_above_bytes, disk_space, record_cache }
     }
 }
 
@@ -56,12 +59,13 @@ impl ImagesConfig {
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
-        let Self { index_threads: threads, expansion_search, exact_below, .. } = *self;
+        let Self { index_threads: threads, expansion_search, exact_below, codes_above_bytes, .. } = *self;
         Some(IndexConfig {
             quantization: precision,
             threads,
             expansion_search,
             exact_below,
+            codes_above_bytes,
             ..IndexConfig::new(dimension)
         })
     }

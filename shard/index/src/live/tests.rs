@@ -124,7 +124,7 @@ fn a_checkpoint_restores_the_whole_graph() {
     (301..320).for_each(|i| index.insert(key(i), &vectors[i - 301]));
     index.current().graph.add_extra([(76, 77), (78, 78)]);
     index.remove(key(7));
-    let export = index.export();
+    let export = index.exported();
     assert_eq!((export.watermark, export.count), (copy, 301));
     let config = IndexConfig::new(DIMENSION);
     let back = LiveIndex::restore(config.clone(), export.bytes.as_slice()).unwrap();
@@ -212,7 +212,7 @@ fn a_key_with_several_vectors_is_found_once_even_if_a_checkpoint_ends_amid_them(
     let before = LiveIndex::new(IndexConfig { expansion_search: 16, ..IndexConfig::new(DIMENSION) }).unwrap();
     insert(&before, 0);
     before.link(7 * PER_KEY + 3).unwrap();
-    let export = before.export();
+    let export = before.exported();
     let index = LiveIndex::restore(before.config().clone(), &export.bytes[..]).unwrap();
     assert_eq!(export.watermark, key(7));
     insert(&index, 7);

@@ -52,17 +52,13 @@ proptest! {
 }
 
 #[test]
-fn rows_can_be_read_by_address_during_inserts() {
+fn rows_can_be_read_during_inserts() {
     let rows = Rows::new(LAYOUT);
     std::thread::scope(|scope| {
         scope.spawn(|| (1..5_000).for_each(|key| assert!(rows.push(key, &[key as f32, 0.0, 1.0]))));
         while rows.view().len() < 4_999 {
             let view = rows.view();
             for number in (0..view.len()).rev().take(50) {
-                // SAFETY: the rows are there.
-                let at = unsafe { LAYOUT.row_at(view.address(number)) };
-                let row = view.row(number);
-                assert_eq!((at.high, at.low, at.scales), (row.high, row.low, row.scales));
                 assert!((view.embedding(number)[0] - view.key(number) as f32).abs() < 0.1);
             }
         }

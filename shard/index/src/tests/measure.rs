@@ -1,5 +1,5 @@
 //! Numbers for `docs/performance.md`: `OMMA_MEASURE=100000x256 cargo test --release … measure -- --ignored --nocapture`, or with
-//! `OMMA_MEASURE=BASE.fvecs,QUERIES.fvecs` the vectors of `omma-bench write`.
+//! `OMMA_MEASURE=BASE.fvecs,QUERIES.fvecs` the vectors of `omma-bench write`. With `OMMA_MEASURE_CODES=1`, the index keeps codes.
 
 use std::time::Duration;
 
@@ -34,9 +34,18 @@ fn cost_and_recall() {
         }
     };
     let (count, dimension) = (vectors.len(), vectors[0].len());
-    let index = LiveIndex::new(IndexConfig::new(dimension)).unwrap();
+    let codes_above_bytes = if std::env::var("OMMA_MEASURE_CODES").is_ok() { 0 } else { usize::MAX };
+    let index = LiveIndex::new(IndexConfig { codes_above_bytes, ..IndexConfig::new(dimension) }).unwrap();
     vectors.iter().enumerate().for_each(|(i, v)| index.insert(key(i), v));
-    row("nothing in the graph", &index, &vectors, &queries, 1.0, None);
+    let best = |one_in: usize| -> Vec<_> {
+        queries
+            .iter()
+            .map(|query| exact(&vectors, query, K, |own| ((own - key(0)) / 4096).is_multiple_of(one_in as u64)))
+            .collect()
+    };
+    let of_all = best(1);
+    index.shorten_if_large().unwrap();
+    row("nothing in the graph", &index, &of_all, &queries[..20], 1.0, None);
     std::thread::sleep(Duration::from_secs(1));
     let begun = cpu_time();
     while index.link(1000).unwrap() > 0 {}
@@ -46,11 +55,11 @@ fn cost_and_recall() {
     println!("linked in {:?}, checked in {:?}, {bytes} bytes each", linked - begun, cpu_time() - linked);
     println!("{:?}", index.stats());
     for accuracy in [0.15, 0.25, 0.35, 0.5, 1.0, 2.0] {
-        row(&format!("accuracy {accuracy}"), &index, &vectors, &queries, accuracy, None);
+        row(&format!("accuracy {accuracy}"), &index, &of_all, &queries, accuracy, None);
     }
     for one_in in [2, 3, 5, 10, 100, 1000] {
         let allowed = Allowed((0..count).filter(|i| i % one_in == 0).map(key).collect());
-        row(&format!("one in {one_in}"), &index, &vectors, &queries, 1.0, Some(&allowed));
+        row(&format!("one in {one_in}"), &index, &best(one_in), &queries, 1.0, Some(&allowed));
     }
 }
 
@@ -65,7 +74,7 @@ fn read(path: &str) -> Vec<Vec<f32>> {
 fn row(
     name: &str,
     index: &LiveIndex,
-    vectors: &[Vec<f32>],
+    best: &[Vec<u64>],
     queries: &[Vec<f32>],
     accuracy: f32,
     allowed: Option<&Allowed>,
@@ -77,9 +86,9 @@ fn row(
     let found: Vec<_> =
         (0..TIMES * queries.len()).map(|i| index.search_with(&queries[i % queries.len()], &options).unwrap()).collect();
     let each = (cpu_time() - begun).as_secs_f64() * 1e3 / found.len() as f64;
-    let hits = queries.iter().zip(&found).map(|(query, found)| {
-        let best = exact(vectors, query, K, |key| allowed.is_none_or(|allowed| allowed.contains(key)));
-        best.iter().filter(|key| found.iter().any(|hit| hit.key == **key)).count()
-    });
+    let hits = best
+        .iter()
+        .zip(&found[..queries.len()])
+        .map(|(best, found)| best.iter().filter(|key| found.iter().any(|hit| hit.key == **key)).count());
     println!("{name}: recall {:.4}, {each:.3} ms", hits.sum::<usize>() as f64 / (K * queries.len()) as f64);
 }

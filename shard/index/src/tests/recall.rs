@@ -87,7 +87,7 @@ fn searches_have_high_recall() {
         let (base, queries) = vectors.split_at(3000);
         let config = IndexConfig { quantization, ..IndexConfig::new(dimension) };
         let index = indexed(base, config.clone());
-        let export = index.export();
+        let export = index.exported();
         for index in [&index, &LiveIndex::restore(config, export.bytes.as_slice()).unwrap()] {
             let recall = recall(index, base, queries, 10);
             assert!(recall >= floor, "{name}, {dimension}: recall {recall}");
@@ -214,7 +214,7 @@ fn invalid_configurations_are_refused() {
 fn damaged_checkpoints_are_refused_or_usable() {
     let config = IndexConfig { connectivity: 4, threads: 1, ..IndexConfig::new(8) };
     let vectors = clustered(&mut SmallRng::seed_from_u64(3), 200, 8, 5);
-    let bytes = indexed(&vectors, config.clone()).export().bytes;
+    let bytes = indexed(&vectors, config.clone()).exported().bytes;
     let seed: u64 = rand::random();
     println!("seed {seed}");
     let mut rng = SmallRng::seed_from_u64(seed);

@@ -90,7 +90,7 @@ fn work(index: &LiveIndex, model: &Model, rng: &mut SmallRng, writing: &AtomicBo
         index.verify(200).unwrap();
         rounds += 1;
         if rounds % 5 == 0 {
-            let export = index.export();
+            let export = index.exported();
             let gone = model.removed.lock().clone();
             let back = LiveIndex::restore(IndexConfig::new(DIMENSION), export.bytes.as_slice()).unwrap();
             gone.into_iter().for_each(|key| back.remove(key));

@@ -16,7 +16,7 @@ use super::keys::RecordKey;
 use crate::format::{damaged, message_with_checksum, open_message};
 use crate::group::state_machine::StateError;
 use crate::store::StoreError;
-use omma_index::Export;
+use omma_index::Exported;
 
 /// This file is written last. A folder without it is not a complete checkpoint.
 const MANIFEST: &str = "manifest";
@@ -70,27 +70,30 @@ pub(in crate::images) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> State
     move |source| StateError::File { path, source }
 }
 
-/// Writes the next checkpoint of a collection. The records up to its watermark must be durable.
+/// Writes the next checkpoint of a collection. `export` writes the graph of one of the `vectors`. `attributes` then returns the
+/// attribute index up to a watermark, once the records up to that are durable.
 pub(in crate::images) fn write(
     folder: &Path,
     collection: &StoredCollection,
-    exports: &[(VectorId, Export)],
-    attributes: &[u8],
+    vectors: &[VectorId],
+    export: impl Fn(VectorId, &mut dyn Write) -> std::io::Result<Exported>,
+    attributes: impl Fn(RecordKey) -> std::io::Result<Vec<u8>>,
 ) -> Result<CheckpointExtent, StateError> {
     let uid = collection.uid;
     let number = numbers(folder, uid)?.last().map_or(1, |last| last + 1);
     let path = path(folder, uid, number);
     fs::create_dir_all(&path).map_err(at(&path))?;
-    let graph = |(id, e): &(VectorId, Export)| CheckpointGraph {
-        vector_id: *id,
-        watermark: e.watermark,
-        count: e.count as u64,
-    };
-    let graphs: Vec<_> = exports.iter().map(graph).collect();
+    let mut graphs: Vec<CheckpointGraph> = Vec::new();
+    let files = checkpoint_store::write(&path.join(FILES), 1 + vectors.len() as u8, |part, out| {
+        let Some(&vector_id) = usize::from(part).checked_sub(1).and_then(|at| vectors.get(at)) else {
+            return out.write_all(&attributes(graphs.iter().map(|graph| graph.watermark).max().unwrap_or(0))?);
+        };
+        let Exported { watermark, count } = export(vector_id, out)?;
+        graphs.insert(0, CheckpointGraph { vector_id, watermark, count: count as u64 });
+        Ok(())
+    });
     let covered = CheckpointExtent::of(&graphs);
     let manifest = |files| CheckpointManifest { graphs, files: Some(files), collection: Some(collection.clone()) };
-    let parts: Vec<&[u8]> = std::iter::once(attributes).chain(exports.iter().map(|(_, e)| &e.bytes[..])).collect();
-    let files = checkpoint_store::write(&path.join(FILES), &parts);
     if let Err(error) = files.and_then(|files| write_durably(&path, &message_with_checksum(&manifest(files)))) {
         // Frees the space of the incomplete checkpoint, as the disk may be full.
         drop(remove_folder(&path));
@@ -203,8 +206,17 @@ pub(in crate::images) mod tests {
         fs::write(&largest, bytes).unwrap();
     }
 
-    fn export(len: usize, watermark: u64) -> [(VectorId, Export); 1] {
-        [(1, Export { bytes: (0..len).map(|i| (i * i / 7) as u8).collect(), watermark, count: len / 100 })]
+    fn export(len: usize, watermark: u64) -> (Vec<u8>, Exported) {
+        ((0..len).map(|i| (i * i / 7) as u8).collect(), Exported { watermark, count: len / 100 })
+    }
+
+    fn write(
+        folder: &Path,
+        of: &StoredCollection,
+        graph: &(Vec<u8>, Exported),
+        attributes: &[u8],
+    ) -> Result<CheckpointExtent, StateError> {
+        super::write(folder, of, &[1], |_, out| out.write_all(&graph.0).map(|()| graph.1), |_| Ok(attributes.to_vec()))
     }
 
     fn collection() -> StoredCollection {
@@ -229,10 +241,10 @@ pub(in crate::images) mod tests {
         assert!(whole(&folder).is_none());
         let (a, b) = (export(3_000_000, 5), export(200_000, 9));
         let first = write(&folder, &collection(), &a, b"attributes").unwrap();
-        assert_eq!(whole(&folder).unwrap(), (first, a[0].1.bytes.clone(), b"attributes".to_vec()));
+        assert_eq!(whole(&folder).unwrap(), (first, a.0.clone(), b"attributes".to_vec()));
         let second = write(&folder, &collection(), &b, &[]).unwrap();
         assert_eq!(second, CheckpointExtent { watermark: 9, count: 2000 });
-        assert_eq!(whole(&folder).unwrap(), (second, b[0].1.bytes.clone(), Vec::new()));
+        assert_eq!(whole(&folder).unwrap(), (second, b.0.clone(), Vec::new()));
         assert_eq!(numbers(&folder, 1).unwrap(), [2]);
         remove(&folder, 1).unwrap();
         remove(&folder, 1).unwrap();
@@ -245,8 +257,8 @@ pub(in crate::images) mod tests {
         let folder = dir.path().join("checkpoints");
         let a = export(200_000, 5);
         let first = write(&folder, &collection(), &a, &[]).unwrap();
-        checkpoint_store::write(&path(&folder, 1, 2).join(FILES), &[b"begun"]).unwrap();
-        assert_eq!(whole(&folder).unwrap(), (first, a[0].1.bytes.clone(), Vec::new()));
+        checkpoint_store::write(&path(&folder, 1, 2).join(FILES), 1, |_, out| out.write_all(b"begun")).unwrap();
+        assert_eq!(whole(&folder).unwrap(), (first, a.0.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
         assert_eq!((whole(&folder).unwrap().0, numbers(&folder, 1).unwrap()), (second, vec![3]));
     }
@@ -261,7 +273,7 @@ pub(in crate::images) mod tests {
         let second = path(&folder, 1, 2);
         let steps: [&dyn Fn(); 3] = [
             &|| fs::create_dir(&second).unwrap(),
-            &|| drop(checkpoint_store::write(&second.join(FILES), &[b"begun"]).unwrap()),
+            &|| drop(checkpoint_store::write(&second.join(FILES), 1, |_, out| out.write_all(b"begun")).unwrap()),
             &|| fs::write(second.join(UNFINISHED_MANIFEST), "").unwrap(),
         ];
         for done in 1..=steps.len() {

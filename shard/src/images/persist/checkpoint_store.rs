@@ -5,7 +5,7 @@
 //! digest and restored each time.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result};
+use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::JoinHandle;
@@ -26,12 +26,15 @@ const COMPRESSION_LEVEL: i32 = -7;
 /// sled's folder of large files, which opening a store does not change.
 const LARGE: &str = "slabs";
 
-/// Writes `parts` into `folder`, which must not exist; they are on disk when this returns.
-pub(in crate::images) fn write(folder: &Path, parts: &[&[u8]]) -> Result<CheckpointFiles> {
+/// Writes so many `parts` into `folder`, which must not exist; they are on disk when this returns. `fill` writes one part, in
+/// large pieces. It gets the last number first.
+pub(in crate::images) fn write(
+    folder: &Path,
+    parts: u8,
+    mut fill: impl FnMut(u8, &mut dyn Write) -> Result<()>,
+) -> Result<CheckpointFiles> {
     let db = open(folder)?;
-    let written = parts.iter().zip(0u8..).try_for_each(|(part, number)| {
-        part.chunks(CHUNK).zip(0u32..).try_for_each(|(chunk, at)| db.insert(key(number, at), chunk).map(drop))
-    });
+    let written = (0..parts).rev().try_for_each(|part| fill(part, &mut PartWriter { db: &db, part, chunks: 0 }));
     if let Err(error) = written.and_then(|()| db.flush().map(drop)) {
         // Closing the store would flush it again, and sled aborts the process if that fails.
         std::mem::forget(db);
@@ -43,11 +46,32 @@ pub(in crate::images) fn write(folder: &Path, parts: &[&[u8]]) -> Result<Checkpo
         let name = file.strip_prefix(folder).map_err(Error::other)?.to_string_lossy().into_owned();
         Ok(SmallFile { name, content: fs::read(&file)?.into() })
     });
-    Ok(CheckpointFiles {
-        parts: parts.len() as u32,
-        small: small.collect::<Result<_>>()?,
-        digest: digest(folder)?.into(),
-    })
+    Ok(CheckpointFiles { parts: parts.into(), small: small.collect::<Result<_>>()?, digest: digest(folder)?.into() })
+}
+
+struct PartWriter<'a> {
+    db: &'a Db,
+    part: u8,
+    chunks: u32,
+}
+
+impl Write for PartWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        /// sled keeps what it has not flushed in memory.
+        const CHUNKS_PER_FLUSH: u32 = 1024;
+        let chunk = &bytes[..bytes.len().min(CHUNK)];
+        self.db.insert(key(self.part, self.chunks), chunk)?;
+        self.chunks += 1;
+        if self.chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
+            self.db.flush()?;
+        }
+        Ok(chunk.len())
+    }
+
+    /// The store is flushed once it has all parts.
+    fn flush(&mut self) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// Reads a part from its beginning to its end.

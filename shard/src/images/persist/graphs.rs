@@ -1,6 +1,8 @@
 //! Rebuilds graphs and writes their checkpoints, on the maintenance thread. Also deletes the tombstones that no restart needs
 //! any more.
 
+use std::collections::BTreeMap;
+use std::io::Write;
 use std::time::Instant;
 
 use omma_index::{LiveIndex, attributes};
@@ -55,13 +57,15 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &C
     let started = Instant::now();
     // Found before the export: whatever is removed from now on keeps its tombstone, which a restart applies to all indexes.
     let tombstones = old_tombstones(data, collection)?;
-    let export = |id: &u32| Some((*id, collection.vector(*id)?.index.export()));
-    let exports: Vec<_> = stored.vectors.keys().filter_map(export).collect();
-    let watermark = exports.iter().map(|(_, export)| export.watermark).max().unwrap_or(0);
-    let attributes = attributes::export(&collection.attributes, watermark);
-    // The indexes must not contain records that a crash can still lose.
-    state.store.flush()?;
-    let covered = checkpoint::write(&data.checkpoints, &stored, &exports, &attributes)?;
+    let indexes: BTreeMap<_, _> = stored.vectors.keys().filter_map(|id| Some((*id, collection.vector(*id)?))).collect();
+    let attributes = |watermark| {
+        let exported = attributes::export(&collection.attributes, watermark);
+        // The indexes must not contain records that a crash can still lose.
+        state.store.flush().map(|()| exported).map_err(std::io::Error::other)
+    };
+    let (ids, export) =
+        (Vec::from_iter(indexes.keys().copied()), |id, out: &mut dyn Write| indexes[&id].index.export(out));
+    let covered = checkpoint::write(&data.checkpoints, &stored, &ids, export, attributes)?;
     *collection.covered.lock() = covered;
     *state.checkpointed.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
@@ -70,8 +74,7 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &C
         group = state.group,
         collection_uid = collection.uid,
         images = covered.count,
-        bytes = exports.iter().map(|(_, export)| export.bytes.len()).sum::<usize>(),
-        attribute_bytes = attributes.len(),
+        index_memory = collection.memory_bytes(),
         attribute_memory = collection.attributes.read().memory_bytes(),
         took = ?started.elapsed(),
         "checkpoint written"

@@ -13,3 +13,4 @@ pub(super) mod ranking;
 pub mod recall;
 pub(super) mod record_cache;
 mod regions;
+mod rescoring;

@@ -12,18 +12,16 @@ use std::sync::Arc;
 
 use omma_common::ids::VectorId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::slot::{SLOTS, SlotSet, slot_of};
-use omma_common::topk::{Ranked, TopK};
+use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::topk::Ranked;
 use omma_proto::internal::v1::GroupHit;
 use omma_proto::v1::{BoundingBox, Filter};
 use prost::Message;
 
 use super::optimistic::CollectionView;
 use super::record_cache::CachedRecord;
-use super::regions::best_part;
 use crate::group::state_machine::StateError;
 use crate::images::colours::without_colours;
-use crate::images::persist::embeddings::EmbeddingPlace;
 use crate::images::persist::keys::{self, RecordKey};
 use crate::images::persist::records::record;
 use crate::images::replica_data::ReplicaData;
@@ -117,20 +115,17 @@ impl Ranked for ScoredRecord {
     }
 }
 
-/// Largest difference between two sums of the same products in different order.
-const SUM_TOLERANCE: f32 = 1e-5;
-
 /// Most candidates that a search reads because their scores are equal, or too close for the index to tell apart. Among
 /// more, the index chooses by age, and not by id.
-const MAX_TIED_CANDIDATES: usize = 10_000;
+pub(super) const MAX_TIED_CANDIDATES: usize = 10_000;
 
 /// What the index found.
-struct Candidates {
-    found: Vec<Candidate>,
+pub(super) struct Candidates {
+    pub(super) found: Vec<Candidate>,
     /// How many the index was asked for.
-    asked: usize,
+    pub(super) asked: usize,
     /// The records that satisfied the filter, if the search has one.
-    selection: Option<Selection>,
+    pub(super) selection: Option<Selection>,
 }
 
 /// One attempt at a search for the nearest images.
@@ -195,51 +190,6 @@ impl NearestSearch<'_> {
         Ok(Candidates { found, asked: k, selection: None })
     }
 
-    /// The `k` best candidates by their stored embeddings. `None` if the index has more and they are needed: too
-    /// many of these are in slots that are not requested, or even the last one may be as good as a hit.
-    fn rank(
-        &mut self,
-        (id, vector): (VectorId, &VectorIndex),
-        embedding: &[f32],
-        candidates: Candidates,
-        k: usize,
-        least: f32,
-    ) -> Result<Option<Vec<ScoredRecord>>, StateError> {
-        let CollectionView { data, collection, only, .. } = self.view;
-        let (mut in_other_slots, mut errors_are_bounded) = (false, true);
-        let mut top = TopK::new(k);
-        let Candidates { found: candidates, asked: count, selection } = candidates;
-        let is_all = candidates.len() < count;
-        let last = candidates.iter().map(|candidate| candidate.score + candidate.error).reduce(f32::min);
-        for candidate in candidates {
-            // Skips candidates that cannot be among the best. One whose score equals the worst can be, by its id.
-            if errors_are_bounded && candidate.score + candidate.error < top.floor().unwrap_or(least).max(least) {
-                continue;
-            }
-            let key = vector.record_of(candidate.key);
-            let place = EmbeddingPlace { uid: collection.uid, vector: id, record: key };
-            let Some(record) = data.record_reader.get(place, candidate.key)? else {
-                self.raced |= was_removed(data, candidate.key);
-                continue;
-            };
-            if only.as_ref().is_some_and(|only| !only.contains(slot_of(&record.id))) {
-                in_other_slots = true;
-                continue;
-            }
-            let Some((score, place)) = best_part(embedding, &record.embedding) else { continue };
-            // The errors of 8-bit quantization have no strict bound. If one candidate exceeds its stated error, others of
-            // this query may, too, and none is skipped any more.
-            errors_are_bounded &= (score - candidate.score).abs() <= candidate.error + SUM_TOLERANCE;
-            top.push(ScoredRecord { key, score, place, record });
-        }
-        self.raced |= selection.is_some_and(|selection| collection.attributes.read().has_lost_of(&selection));
-        let needs_more = match top.floor() {
-            Some(worst) => count < MAX_TIED_CANDIDATES && last.is_some_and(|last| last >= worst.max(least)),
-            None => in_other_slots && last.is_some_and(|last| last >= least),
-        };
-        Ok((is_all || !needs_more).then(|| top.into_sorted()))
-    }
-
     /// The hits for the best records, with their attributes if the query asks for them.
     fn hits(&mut self, best: Vec<ScoredRecord>) -> Result<Vec<GroupHit>, StateError> {
         let (data, collection) = (self.view.data, &self.view.collection);
@@ -269,6 +219,6 @@ impl NearestSearch<'_> {
 
 /// Whether a record that the store lacks was replaced or deleted just now. Otherwise it is not applied yet, and the search
 /// may ignore it.
-fn was_removed(data: &ReplicaData, key: RecordKey) -> bool {
+pub(super) fn was_removed(data: &ReplicaData, key: RecordKey) -> bool {
     keys::index_of(key) <= data.applied()
 }

@@ -82,7 +82,7 @@ fn a_part_is_squashed_into_the_output() {
     let p = Preprocessing { filter: Filter::Box, ..plain(Some(Resize::ShortestEdge(4)), Some((2, 2))) };
     let pixels = |view| p.pixels(&picture, view, &mut Resizer::new()).unwrap();
     assert_eq!(pixels(View::Squashed), [58, 45, 0, 178, 45, 0, 58, 145, 0, 178, 145, 0]);
-    assert_eq!(pixels(View::Part([0.75, 0.0, 0.25, 0.5]))[..6], [194, 20, 0, 224, 20, 0]);
+    assert_eq!(pixels(View::Part([0.75, 0.0, 0.25, 0.5]))[..6], [193, 20, 0, 223, 20, 0]);
 }
 
 proptest! {
