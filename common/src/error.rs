@@ -126,6 +126,8 @@ reasons! {
     IndexBehind = "INDEX_BEHIND", ResourceExhausted, Some(250);
     /// The disks of too many nodes are nearly full.
     DiskFull = "DISK_FULL", ResourceExhausted, Some(5_000);
+    /// The memory of a node is nearly full.
+    MemoryFull = "MEMORY_FULL", ResourceExhausted, Some(5_000);
     /// The message is larger than allowed.
     MessageTooLarge = "MESSAGE_TOO_LARGE", ResourceExhausted, None;
     /// The snapshot of a group that a backup reads has expired. The backup of the group must start again.

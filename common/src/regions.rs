@@ -27,6 +27,11 @@ pub fn embeddings(numbers: &[f32], dimension: usize) -> impl Iterator<Item = (Op
     (!whole.is_empty()).then_some((None, whole)).into_iter().chain(regions)
 }
 
+/// The embeddings without their boxes, for changes. The numbers must have a valid [`layout`].
+pub fn embeddings_mut(numbers: &mut [f32], dimension: usize) -> impl Iterator<Item = &mut [f32]> {
+    numbers.rchunks_mut(dimension + BOX_NUMBERS).filter_map(move |numbers| numbers.rchunks_mut(dimension).next())
+}
+
 /// The embedding of the whole image, if there is one.
 pub fn whole(numbers: &[f32], dimension: usize) -> Option<&[f32]> {
     embeddings(numbers, dimension).next().filter(|(place, _)| place.is_none()).map(|(_, embedding)| embedding)

@@ -12,10 +12,12 @@ use omma_common::tls::args::PeerTlsArgs;
 use crate::disk_space::DiskSpace;
 use crate::group::RaftTimings;
 use crate::images::{ImagesConfig, RecordCache};
-use crate::memory::{MIN_MEMORY_MIB, MemoryShares};
+use crate::memory::{MIN_MEMORY_MIB, Memory, MemoryShares};
 use crate::runtime::cores;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
-use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, Quantization};
+use omma_index::{
+    DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, DEFAULT_PART_ROWS, Quantization,
+};
 
 /// Flags of a shard node.
 #[derive(Debug, Clone, clap::Args)]
@@ -66,7 +68,7 @@ pub struct ShardArgs {
     #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub keep_logs_mib: u64,
     /// Precision of the vectors in the index, for collections that do not set it: i16 (2 bytes per number, the default), or i8
-    /// (1 byte: less memory, but each search reads more embeddings). Hits are always ranked by the exact f32 embeddings. A
+    /// (1 byte: less memory, but each search reads more embeddings). Hits are always ranked by the stored embeddings. A
     /// change rebuilds the graphs.
     #[arg(long)]
     pub quantization: Option<Quantization>,
@@ -79,20 +81,28 @@ pub struct ShardArgs {
     /// Search a collection exactly, without its graph, while a group has fewer images of it than this.
     #[arg(long, default_value_t = DEFAULT_EXACT_BELOW, value_name = "IMAGES")]
     pub exact_search_below: usize,
-    /// Once the index of a vector takes more memory than this in one group, it keeps only one bit for each number, and
-    /// searches read the exact embeddings of their best candidates from disk. Never, if left out.
-    #[arg(long, value_name = "MIB")]
-    pub codes_above_mib: Option<usize>,
+    /// Once it saves this much memory in one group, the index of a vector keeps only one bit for each number, and searches read
+    /// the embeddings of their best candidates from disk.
+    #[arg(long, default_value_t = DEFAULT_CODES_ABOVE_BYTES >> 20, value_name = "MIB")]
+    pub codes_above_mib: usize,
+    /// Size of the first parts of an index, each of which has its own graph. Later ones are larger. Smaller parts need less
+    /// memory to be built, and make searches slower.
+    #[arg(long, default_value_t = DEFAULT_PART_ROWS as u32, value_name = "EMBEDDINGS", value_parser = clap::value_parser!(u32).range(1..))]
+    pub index_part_size: u32,
     /// Refuse writes while more images than this, per collection and group, are waiting to enter the HNSW graph.
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
-    /// Memory limit of this process, in MiB; at least 512. It sets the defaults for the caches, for decoding, for waiting
-    /// pictures and for the largest picture. HNSW graphs and images that are not in them yet grow with the collection: leave
-    /// memory for them. Models that are added to the cluster may take half as much; one that needs more is refused.
+    /// Most memory of the whole process, indexes included, in MiB. Near it the node refuses new images. If left out: what its
+    /// container and its machine allow.
+    #[arg(long, env = "OMMA_MAX_MEMORY_MIB", value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..1 << 40))]
+    pub max_memory_mib: Option<u64>,
+    /// Planned memory without the indexes, in MiB; at least 512. It sets the defaults for the caches, for decoding, for waiting
+    /// pictures and for the largest picture. Models that are added to the cluster may take half as much; one that needs more is
+    /// refused.
     #[arg(long, env = "OMMA_MEMORY_LIMIT_MIB", value_name = "MIB", value_parser = clap::value_parser!(u64).range(MIN_MEMORY_MIB..))]
     pub memory_limit_mib: Option<u64>,
-    /// Size of each of the two caches, in MiB: of the store, and of the embeddings that searches read. 512 if left out, or a
-    /// share of --memory-limit-mib.
+    /// Size of each of the two caches, in MiB: of the store, and of the embeddings that searches read. If left out: a 16th
+    /// of --memory-limit-mib, or else a 32nd of the memory, and at most 512.
     #[arg(long, value_name = "MIB")]
     pub cache_mib: Option<usize>,
     /// Free space to keep on the disk of the data folder, in MiB. With less, the node refuses new images; with half of it,
@@ -221,7 +231,10 @@ impl ShardArgs {
         let peers = if self.peers.is_empty() { vec![advertise.clone()] } else { self.peers.clone() };
         let memory = MemoryShares::of(self.memory_limit_mib);
         let disk_space = DiskSpace::new(&self.data_dir, self.min_free_disk << 20);
-        let cache_bytes = self.cache_mib.map_or(memory.cache, |mib| mib << 20);
+        let gauge = Memory::new(self.max_memory_mib.map(|mib| mib << 20));
+        let affordable =
+            gauge.total().filter(|_| self.memory_limit_mib.is_none()).map_or(usize::MAX, |all| (all / 32) as usize);
+        let cache_bytes = self.cache_mib.map_or(memory.cache.min(affordable), |mib| mib << 20);
         ShardConfig {
             advertise,
             peers,
@@ -236,7 +249,9 @@ impl ShardArgs {
                 index_threads: cores() + 1,
                 expansion_search: self.ef_search as usize,
                 exact_below: self.exact_search_below,
-                codes_above_bytes: self.codes_above_mib.map_or(usize::MAX, |mib| mib.saturating_mul(1 << 20)),
+                codes_above_bytes: self.codes_above_mib.saturating_mul(1 << 20),
+                part_rows: self.index_part_size as usize,
+                memory: gauge,
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),
             },
@@ -270,7 +285,8 @@ mod tests {
     #[test]
     fn limits_follow_from_the_memory_limit_unless_set() {
         let (usual, small) = (config(&[]), config(&["--memory-limit-mib", "1024"]));
-        assert_eq!((usual.cache_bytes, usual.encoder.decode_memory), (512 << 20, 1 << 30));
+        assert!(usual.cache_bytes <= 512 << 20 && usual.encoder.decode_memory == 1 << 30);
+        assert!(!cfg!(target_os = "linux") || config(&["--max-memory-mib", "640"]).cache_bytes == 20 << 20);
         assert_eq!(usual.encoder.max_picture_pixels, 64_000_000);
         assert_eq!((small.cache_bytes, small.encoder.decode_memory), ((1 << 30) / 16, 512 << 20));
         assert!(small.encoder.max_picture_pixels < 64_000_000 && small.encoder.waiting_bytes == 128 << 20);

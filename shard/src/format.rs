@@ -3,8 +3,11 @@
 use prost::Message;
 
 use crate::group::state_machine::StateError;
+use crate::images::sixteen_bits;
 
 const FORMAT: u8 = 1;
+/// The format of embeddings that are packed: see [`sixteen_bits`].
+const PACKED: u8 = 2;
 const CRC_BYTES: usize = 4;
 
 pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
@@ -13,8 +16,17 @@ pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
 
 /// Encodes `payload` as a stored value.
 pub(crate) fn with_checksum(payload: &[u8]) -> Vec<u8> {
+    of_format(FORMAT, payload)
+}
+
+/// Encodes little-endian `floats` as a stored value.
+pub(crate) fn embedding_with_checksum(floats: &[u8]) -> Vec<u8> {
+    sixteen_bits::pack(floats).map_or_else(|| with_checksum(floats), |packed| of_format(PACKED, &packed))
+}
+
+fn of_format(format: u8, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + payload.len() + CRC_BYTES);
-    out.push(FORMAT);
+    out.push(format);
     out.extend_from_slice(payload);
     out.extend(crc32fast::hash(&out).to_le_bytes());
     out
@@ -31,15 +43,19 @@ pub(crate) fn message_with_checksum(message: &impl Message) -> Vec<u8> {
 
 /// The payload of a stored value. Errors name the value as `what`.
 pub(crate) fn open<'a>(what: &str, value: &'a [u8]) -> Result<&'a [u8], StateError> {
+    match open_any(what, value)? {
+        (FORMAT, payload) => Ok(payload),
+        (other, _) => Err(damaged(what, format!("it has format {other}; this version reads format {FORMAT}"))),
+    }
+}
+
+/// The format and the payload of a stored value.
+fn open_any<'a>(what: &str, value: &'a [u8]) -> Result<(u8, &'a [u8]), StateError> {
     let (body, crc) = value.split_last_chunk::<CRC_BYTES>().ok_or_else(|| damaged(what, "too short"))?;
     if crc32fast::hash(body) != u32::from_le_bytes(*crc) {
         return Err(damaged(what, "its checksum is wrong"));
     }
-    match body.split_first() {
-        Some((&FORMAT, payload)) => Ok(payload),
-        Some((other, _)) => Err(damaged(what, format!("it has format {other}; this version reads format {FORMAT}"))),
-        None => Err(damaged(what, "too short")),
-    }
+    body.split_first().map(|(format, payload)| (*format, payload)).ok_or_else(|| damaged(what, "too short"))
 }
 
 /// The message in a stored value.
@@ -49,7 +65,12 @@ pub(crate) fn open_message<M: Message + Default>(what: &str, value: &[u8]) -> Re
 
 /// The embedding in a stored value.
 pub(crate) fn open_embedding(value: &[u8]) -> Result<Vec<f32>, StateError> {
-    omma_common::vector::from_bytes(open("embedding", value)?).map_err(|e| damaged("embedding", e.to_string()))
+    let numbers = match open_any("embedding", value)? {
+        (FORMAT, floats) => omma_common::vector::from_bytes(floats).ok(),
+        (PACKED, packed) => sixteen_bits::unpack(packed),
+        (other, _) => return Err(damaged("embedding", format!("it has the unknown format {other}"))),
+    };
+    numbers.ok_or_else(|| damaged("embedding", "it ends within a number"))
 }
 
 /// The number in a stored value.

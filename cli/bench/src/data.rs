@@ -11,7 +11,7 @@ use omma_client::{image_from_embedding, image_from_picture};
 use walkdir::WalkDir;
 
 use crate::generate::Recipe;
-use crate::vectors::Vectors;
+use crate::vectors::{Rows, Vectors};
 
 /// Attribute of each vector with its [`hundredth`], by which searches select a share of all vectors.
 pub(crate) const HUNDREDTH: &str = "hundredth";
@@ -40,6 +40,9 @@ pub(crate) struct DataArgs {
     /// Number of different queries.
     #[arg(long, value_name = "N", default_value_t = 500)]
     pub(crate) queries: usize,
+    /// Generate this share of the vectors, and of the queries, in other clusters. `ingest` then stores only these.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, conflicts_with_all = ["vectors", "pictures"])]
+    pub(crate) replaced: i64,
     #[command(flatten)]
     recipe: Recipe,
 }
@@ -47,7 +50,7 @@ pub(crate) struct DataArgs {
 #[derive(Debug)]
 pub(crate) enum Stored {
     /// Row `i` has the id `v<i>`.
-    Vectors(Vectors),
+    Vectors(Rows),
     /// Names and contents. They are held in memory, so that the measurement does not include reading them.
     Pictures(Vec<(String, Bytes)>),
 }
@@ -65,7 +68,7 @@ impl Stored {
         match self {
             Self::Vectors(vectors) => NewImage {
                 attributes: [(HUNDREDTH.to_owned(), integer(hundredth(i)))].into(),
-                ..image_from_embedding(format!("v{i}"), vectors.row(i).to_vec())
+                ..image_from_embedding(format!("v{i}"), vectors.row(i))
             },
             Self::Pictures(pictures) => image_from_picture(pictures[i].0.clone(), pictures[i].1.clone()),
         }
@@ -84,13 +87,18 @@ impl DataArgs {
     }
 
     /// Vectors to store, and query vectors.
-    pub(crate) fn vectors(&self) -> Result<(Vectors, Vectors)> {
+    pub(crate) fn vectors(&self) -> Result<(Rows, Vectors)> {
         ensure!(self.pictures.is_none(), "this command takes vectors, not pictures");
         let (Some(stored), Some(queries)) = (&self.vectors, &self.query_vectors) else {
-            return Ok((self.recipe.stored(self.count.unwrap_or(100_000)), self.recipe.queries(self.queries)));
+            let (count, replaced) = (self.count.unwrap_or(100_000), self.replaced);
+            let generators =
+                Box::new([self.recipe, Recipe { seed: !self.recipe.seed, ..self.recipe }].map(Recipe::generator));
+            let queries =
+                (0..self.queries).map(|i| generators[usize::from(hundredth(i) < replaced)].query(i as u64)).collect();
+            return Ok((Rows::Generated { count, generators, replaced }, queries));
         };
         let stored = Vectors::read(stored, self.count.unwrap_or(usize::MAX))?;
-        Ok((stored, Vectors::read(queries, self.queries)?))
+        Ok((Rows::Held(stored), Vectors::read(queries, self.queries)?))
     }
 }
 

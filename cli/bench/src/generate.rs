@@ -7,6 +7,7 @@
 use clap::Args;
 use omma_common::vector::normalise;
 
+#[cfg(test)]
 use crate::vectors::Vectors;
 
 /// Parameters of generated vectors.
@@ -38,40 +39,59 @@ const DIRECTIONS: u64 = 1 << 60;
 /// Share of the deviation from a centre that is in all directions.
 const NOISE: f32 = 0.1;
 
-impl Recipe {
-    pub(crate) fn stored(&self, count: usize) -> Vectors {
-        self.rows(count, 0)
+/// Makes any row of a recipe.
+#[derive(Debug, Clone)]
+pub(crate) struct Generator {
+    recipe: Recipe,
+    centres: Vec<Vec<f32>>,
+    directions: Vec<Vec<Vec<f32>>>,
+}
+
+impl Generator {
+    pub(crate) fn dimension(&self) -> usize {
+        self.recipe.dimension
     }
 
-    /// Query vectors with the same distribution.
-    pub(crate) fn queries(&self, count: usize) -> Vectors {
-        self.rows(count, QUERIES)
-    }
-
-    fn rows(&self, count: usize, from: u64) -> Vectors {
-        let clusters = self.clusters.max(1) as u64;
-        let centres: Vec<Vec<f32>> = (0..clusters).map(|c| Stream::of(self.seed, CENTRES + c).numbers(self)).collect();
-        let directions = self.directions(clusters);
-        let mut numbers = Vec::with_capacity(count * self.dimension);
-        for i in from..from + count as u64 {
-            let mut stream = Stream::of(self.seed, i);
-            let cluster = (i % clusters) as usize;
-            let all = if self.rank == 0 { self.spread } else { NOISE * self.spread };
-            let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + all * stream.bell()).collect();
-            for direction in
-                directions.get(cluster).into_iter().flatten().chain(directions.last().into_iter().flatten())
-            {
-                let by = self.spread * stream.bell() / (self.rank as f32).sqrt();
-                row.iter_mut().zip(direction).for_each(|(x, y)| *x += by * y);
-            }
-            // Fails only for a zero vector, which practically never occurs.
-            if normalise(&mut row, self.dimension).is_err() {
-                row.fill(0.0);
-                row[0] = 1.0;
-            }
-            numbers.append(&mut row);
+    pub(crate) fn row(&self, number: u64) -> Vec<f32> {
+        let Self { recipe: Recipe { seed, spread, rank, dimension, .. }, centres, directions } = self;
+        let (mut stream, cluster) = (Stream::of(*seed, number), (number % centres.len() as u64) as usize);
+        let all = if *rank == 0 { *spread } else { NOISE * spread };
+        let mut row: Vec<f32> = centres[cluster].iter().map(|x| x + all * stream.bell()).collect();
+        for direction in directions.get(cluster).into_iter().flatten().chain(directions.last().into_iter().flatten()) {
+            let by = spread * stream.bell() / (*rank as f32).sqrt();
+            row.iter_mut().zip(direction).for_each(|(x, y)| *x += by * y);
         }
-        Vectors { dimension: self.dimension, numbers }
+        // Fails only for a zero vector, which practically never occurs.
+        if normalise(&mut row, *dimension).is_err() {
+            row.fill(0.0);
+            row[0] = 1.0;
+        }
+        row
+    }
+
+    /// A query vector with the same distribution as the rows.
+    pub(crate) fn query(&self, number: u64) -> Vec<f32> {
+        self.row(QUERIES + number)
+    }
+}
+
+impl Recipe {
+    pub(crate) fn generator(self) -> Generator {
+        let clusters = self.clusters.max(1) as u64;
+        let centres = (0..clusters).map(|c| Stream::of(self.seed, CENTRES + c).numbers(&self)).collect();
+        Generator { recipe: self, centres, directions: self.directions(clusters) }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn stored(self, count: usize) -> Vectors {
+        let generator = self.generator();
+        (0..count as u64).map(|i| generator.row(i)).collect()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn queries(self, count: usize) -> Vectors {
+        let generator = self.generator();
+        (0..count as u64).map(|i| generator.query(i)).collect()
     }
 
     /// For each cluster its own directions, followed by the shared ones; empty if vectors differ in all directions.

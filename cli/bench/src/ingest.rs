@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::LoadArgs;
-use crate::data::{DataArgs, Stored};
+use crate::data::{DataArgs, Stored, hundredth};
 use crate::drive::{Schedule, drive};
 use crate::report::{self, Tally};
 
@@ -32,6 +32,9 @@ pub(crate) struct IngestArgs {
     /// Images per request, with one request per client at a time. If left out, each client uses a stream.
     #[arg(long, value_name = "N")]
     batch: Option<usize>,
+    /// Leave out so many images at the beginning, which an earlier run has stored.
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    skip: usize,
     /// Afterwards wait up to this long until all images are in the HNSW graphs of all replicas. The servers' CPU time
     /// includes this wait. (Searches find images as soon as they are acknowledged.)
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
@@ -44,10 +47,12 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     let connections = load.connect(|builder| builder).await?;
     let omma = connections[0].clone();
     ensure_collection(&omma, &load.collection, &stored).await?;
+    let is_new = |row: &usize| args.data.replaced == 0 || hundredth(*row) < args.data.replaced;
+    let rows: Vec<usize> = (args.skip..stored.len()).filter(is_new).collect();
     let (before, begun) = (load.servers.costs().await?, Instant::now());
     let tally = match batch {
-        Some(batch) => by_requests(load, connections, stored, *batch).await?,
-        None => by_streams(load, connections, stored).await?,
+        Some(batch) => by_requests(load, connections, stored, rows, *batch).await?,
+        None => by_streams(load, connections, stored, rows).await?,
     };
     if let Some(timeout) = args.settle {
         settle(&omma, timeout).await?;
@@ -63,22 +68,28 @@ async fn ensure_collection(omma: &Omma, name: &str, stored: &Stored) -> Result<(
         found => return found.map(drop),
     }
     let vector_space = match stored {
-        Stored::Vectors(vectors) => Some(VectorSpace { id: "bench".to_owned(), dimension: vectors.dimension as u32 }),
+        Stored::Vectors(vectors) => Some(VectorSpace { id: "bench".to_owned(), dimension: vectors.dimension() as u32 }),
         Stored::Pictures(_) => None,
     };
     omma.create_collection(name, vector_space).await.map(drop)
 }
 
 /// Each client stores one batch after the other, or at the scheduled times.
-async fn by_requests(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, batch: usize) -> Result<Tally> {
-    let schedule = Schedule { rate: load.rate, requests: Some(stored.len().div_ceil(batch) as u64), lasts: None };
-    let (shared, collection) = (Arc::new((connections, stored)), load.collection.clone());
+async fn by_requests(
+    load: &LoadArgs,
+    connections: Vec<Omma>,
+    stored: Stored,
+    rows: Vec<usize>,
+    batch: usize,
+) -> Result<Tally> {
+    let schedule = Schedule { rate: load.rate, requests: Some(rows.len().div_ceil(batch) as u64), lasts: None };
+    let (shared, collection) = (Arc::new((connections, stored, rows)), load.collection.clone());
     drive(schedule, load.clients, move |i, client| {
         let (shared, collection) = (shared.clone(), collection.clone());
         async move {
-            let (connections, stored) = &*shared;
+            let (connections, stored, rows) = &*shared;
             let first = i as usize * batch;
-            let images = (first..(first + batch).min(stored.len())).map(|row| stored.image(row)).collect();
+            let images = rows.iter().skip(first).take(batch).map(|row| stored.image(*row)).collect();
             let outcomes = connections[client % connections.len()].put_images(&collection, images).await?;
             let answered = (outcomes.len() as u64, Instant::now());
             outcomes.into_iter().try_for_each(|outcome| outcome.result.map(drop))?;
@@ -89,13 +100,14 @@ async fn by_requests(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, ba
 }
 
 /// Each client streams every `clients`th image. The latency of an image counts from when the stream takes it.
-async fn by_streams(load: &LoadArgs, connections: Vec<Omma>, stored: Stored) -> Result<Tally> {
+async fn by_streams(load: &LoadArgs, connections: Vec<Omma>, stored: Stored, rows: Vec<usize>) -> Result<Tally> {
     let (stored, tally, begun) = (Arc::new(stored), Arc::new(Mutex::new(Tally::new()?)), Instant::now());
     let mut streams = JoinSet::new();
     for client in 0..load.clients {
         let (stored, taken) = (stored.clone(), Arc::new(Mutex::new(Vec::new())));
         let (tally, begins) = (tally.clone(), taken.clone());
-        let images = (client..stored.len()).step_by(load.clients).map(move |row| {
+        let own: Vec<usize> = rows.iter().copied().skip(client).step_by(load.clients).collect();
+        let images = own.into_iter().map(move |row| {
             begins.lock().push(Instant::now());
             stored.image(row)
         });

@@ -107,8 +107,9 @@ struct WriteArgs {
 fn write(args: &WriteArgs) -> Result<ExitCode> {
     let (stored, queries) = args.data.vectors()?;
     stored.write(&args.base)?;
+    let queries = vectors::Rows::Held(queries);
     queries.write(&args.search_for)?;
-    println!("{}", json!({ "vectors": stored.len(), "queries": queries.len(), "dimension": stored.dimension }));
+    println!("{}", json!({ "vectors": stored.len(), "queries": queries.len(), "dimension": stored.dimension() }));
     Ok(ExitCode::SUCCESS)
 }
 

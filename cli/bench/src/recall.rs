@@ -7,10 +7,10 @@ use omma_index::dot;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::vectors::Vectors;
+use crate::vectors::{Rows, Vectors};
 
 /// Rows that are compared with all queries before the next ones, so that they stay in the processor's cache.
-const BLOCK: usize = 256;
+const BLOCK: usize = 8;
 /// Scores with a smaller difference are equal: the cluster may round differently.
 const EQUAL: f32 = 1e-5;
 
@@ -18,7 +18,7 @@ const EQUAL: f32 = 1e-5;
 #[derive(Debug)]
 pub(crate) struct Recall {
     k: usize,
-    stored: Vectors,
+    stored: Rows,
     /// The rows of `stored` that answers may have, ascending.
     allowed: Vec<usize>,
     queries: Vectors,
@@ -30,23 +30,27 @@ pub(crate) struct Recall {
 
 impl Recall {
     /// Compares all queries with the `allowed` rows of the stored vectors, which ascend, on all cores; blocks.
-    pub(crate) fn new(stored: Vectors, allowed: Vec<usize>, queries: Vectors, k: usize) -> Self {
+    pub(crate) fn new(stored: Rows, allowed: Vec<usize>, queries: Vectors, k: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let all: Vec<usize> = (0..queries.len()).collect();
-        let least = std::thread::scope(|scope| {
-            let (stored, allowed, queries) = (&stored, &allowed, &queries);
-            let part = |part| scope.spawn(move || least_scores(stored, allowed, queries, part, k));
-            let running: Vec<_> = all.chunks(queries.len().div_ceil(cores).max(1)).map(part).collect();
-            running.into_iter().flat_map(|thread| thread.join().unwrap_or_default()).collect()
+        let parts: Vec<Vec<Vec<(u32, f32)>>> = std::thread::scope(|scope| {
+            let (stored, queries) = (&stored, &queries);
+            let part = |rows| scope.spawn(move || best_rows(stored, rows, queries, k));
+            let running: Vec<_> = allowed.chunks(allowed.len().div_ceil(cores).max(1)).map(part).collect();
+            running.into_iter().flat_map(|thread| thread.join()).collect()
         });
-        Self { k, stored, allowed, queries, least, seen: Mutex::default() }
+        let least = |query: usize| {
+            let mut best = TopK::new(k);
+            parts.iter().flat_map(|part| &part[query]).for_each(|row| best.push(*row));
+            best.into_sorted().last().map_or(f32::NEG_INFINITY, |(_, score)| *score)
+        };
+        Self { k, least: (0..queries.len()).map(least).collect(), stored, allowed, queries, seen: Mutex::default() }
     }
 
     /// Takes the answer to a query. A hit that scores as high as the worst of the exact answer is correct.
     pub(crate) fn add<'a>(&self, query: usize, ids: impl Iterator<Item = &'a str>) {
         let is_correct = |row: &usize| {
             self.allowed.binary_search(row).is_ok()
-                && dot(self.queries.row(query), self.stored.row(*row)) >= self.least[query] - EQUAL
+                && dot(self.queries.row(query), &self.stored.row(*row)) >= self.least[query] - EQUAL
         };
         let rows = ids.filter_map(|id| id.strip_prefix('v')?.parse().ok());
         let found = rows.filter(is_correct).collect::<HashSet<usize>>().len();
@@ -67,14 +71,16 @@ impl Recall {
     }
 }
 
-fn least_scores(stored: &Vectors, allowed: &[usize], queries: &Vectors, which: &[usize], k: usize) -> Vec<f32> {
-    let mut best: Vec<TopK<(u32, f32)>> = which.iter().map(|_| TopK::new(k)).collect();
-    for rows in allowed.chunks(BLOCK) {
-        for (best, &query) in best.iter_mut().zip(which) {
-            rows.iter().for_each(|&row| best.push((row as u32, dot(queries.row(query), stored.row(row)))));
+/// For each query, the `k` best of `rows` with their scores.
+fn best_rows(stored: &Rows, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<(u32, f32)>> {
+    let mut best: Vec<TopK<(u32, f32)>> = (0..queries.len()).map(|_| TopK::new(k)).collect();
+    for rows in rows.chunks(BLOCK) {
+        let block: Vec<_> = rows.iter().map(|row| (*row as u32, stored.row(*row))).collect();
+        for (query, best) in best.iter_mut().enumerate() {
+            block.iter().for_each(|(row, vector)| best.push((*row, dot(queries.row(query), vector))));
         }
     }
-    best.into_iter().map(|best| best.into_sorted().last().map_or(f32::NEG_INFINITY, |(_, score)| *score)).collect()
+    best.into_iter().map(TopK::into_sorted).collect()
 }
 
 #[cfg(test)]
@@ -86,7 +92,7 @@ mod tests {
     fn recall_is_the_share_of_the_best() {
         let recipe = Recipe { dimension: 16, clusters: 7, spread: 0.5, rank: 0, seed: 1 };
         let (stored, queries) = (recipe.stored(700), recipe.queries(9));
-        let recall = Recall::new(stored.clone(), (0..700).collect(), queries.clone(), 10);
+        let recall = Recall::new(Rows::Held(stored.clone()), (0..700).collect(), queries.clone(), 10);
         for query in 0..9 {
             let score = |row: &usize| dot(queries.row(query), stored.row(*row));
             let mut rows: Vec<usize> = (0..700).collect();
@@ -106,14 +112,14 @@ mod tests {
     fn ties_count_as_found_and_small_sets_can_be_complete() {
         let stored = Vectors { dimension: 2, numbers: vec![1.0, 0.0, 1.0, 0.0, 0.0, 1.0] };
         let query = Vectors { dimension: 2, numbers: vec![1.0, 0.0] };
-        let recall = Recall::new(stored.clone(), vec![0, 1, 2], query.clone(), 1);
+        let recall = Recall::new(Rows::Held(stored.clone()), vec![0, 1, 2], query.clone(), 1);
         recall.add(0, ["v1"].into_iter());
         recall.add(0, ["v2"].into_iter());
         assert_eq!(recall.report(), json!({ "k": 1, "mean": 0.5, "worst": 0.0, "answers": 2 }));
-        let recall = Recall::new(stored.clone(), vec![0, 1, 2], query.clone(), 10);
+        let recall = Recall::new(Rows::Held(stored.clone()), vec![0, 1, 2], query.clone(), 10);
         recall.add(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);
-        let filtered = Recall::new(stored, vec![1, 2], query, 10);
+        let filtered = Recall::new(Rows::Held(stored), vec![1, 2], query, 10);
         filtered.add(0, ["v0", "v1", "v2"].into_iter());
         filtered.add(0, ["v0", "v1"].into_iter());
         assert_eq!(filtered.report()["mean"], 0.75, "v0 does not satisfy the filter");

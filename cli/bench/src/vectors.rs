@@ -8,6 +8,9 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use omma_common::vector::{normalise, to_bytes};
 
+use crate::data::hundredth;
+use crate::generate::Generator;
+
 /// Rows of `dimension` numbers each, one after the other.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Vectors {
@@ -49,13 +52,62 @@ impl Vectors {
         }
         Ok(read)
     }
+}
+
+impl FromIterator<Vec<f32>> for Vectors {
+    fn from_iter<I: IntoIterator<Item = Vec<f32>>>(rows: I) -> Self {
+        let mut all = Self::default();
+        for mut row in rows {
+            all.dimension = row.len();
+            all.numbers.append(&mut row);
+        }
+        all
+    }
+}
+
+/// Vectors that are in memory, or are generated whenever they are needed: millions of them would not fit.
+#[derive(Debug, Clone)]
+pub(crate) enum Rows {
+    Held(Vectors),
+    /// The rows whose [`hundredth`] is below `replaced` come from the second generator.
+    Generated {
+        count: usize,
+        generators: Box<[Generator; 2]>,
+        replaced: i64,
+    },
+}
+
+impl Rows {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Held(vectors) => vectors.len(),
+            Self::Generated { count, .. } => *count,
+        }
+    }
+
+    pub(crate) fn dimension(&self) -> usize {
+        match self {
+            Self::Held(vectors) => vectors.dimension,
+            Self::Generated { generators, .. } => generators[0].dimension(),
+        }
+    }
+
+    /// Row `i`, which must exist.
+    pub(crate) fn row(&self, i: usize) -> Vec<f32> {
+        match self {
+            Self::Held(vectors) => vectors.row(i).to_vec(),
+            Self::Generated { generators, replaced, .. } => {
+                generators[usize::from(hundredth(i) < *replaced)].row(i as u64)
+            }
+        }
+    }
 
     pub(crate) fn write(&self, path: &Path) -> Result<()> {
         let writing = || format!("cannot write {}", path.display());
         let mut file = BufWriter::with_capacity(1 << 20, File::create(path).with_context(writing)?);
         for i in 0..self.len() {
-            file.write_all(&(self.dimension as u32).to_le_bytes()).with_context(writing)?;
-            file.write_all(&to_bytes(self.row(i))).with_context(writing)?;
+            file.write_all(&(self.dimension() as u32).to_le_bytes()).with_context(writing)?;
+            file.write_all(&to_bytes(&self.row(i))).with_context(writing)?;
         }
         file.flush().with_context(writing)
     }

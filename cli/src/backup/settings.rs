@@ -78,6 +78,7 @@ impl Settings {
             image_count: _,
             digest: _,
             thumbnail_bytes: _,
+            memory_bytes: _,
         } = collection.clone();
         let VectorSpace { id: vector_space, dimension } = vector_space.unwrap_or_default();
         let vectors = vectors.into_iter().map(Vector::of).collect();

@@ -180,6 +180,7 @@ fn holds_for_all(error: &ClientError) -> bool {
         error.reason(),
         Some(
             Reason::DiskFull
+                | Reason::MemoryFull
                 | Reason::Unauthenticated
                 | Reason::PermissionDenied
                 | Reason::CollectionNotFound

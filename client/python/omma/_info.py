@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
@@ -72,6 +72,8 @@ class CollectionInfo:
     """Attribute with the time at which an image expires. Empty if images do not expire."""
     quantization: Quantization | None
     """The precision of the embeddings in the search index; None for the server's default."""
+    memory_bytes: int | None = field(default=None, compare=False)
+    """Approximate memory of its indexes, ids and attributes, for one replica of each shard group; None where `images` is."""
 
     @staticmethod
     def _from_proto(c: pb.Collection) -> CollectionInfo:
@@ -89,6 +91,7 @@ class CollectionInfo:
             picture_url=c.picture_url,
             expiry_attribute=c.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
+            memory_bytes=c.memory_bytes if c.HasField("memory_bytes") else None,
         )
 
 

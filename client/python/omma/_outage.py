@@ -22,6 +22,7 @@ RESPONSE_TIMEOUT = 60.0
 FATAL_REASONS = frozenset(
     {
         "DISK_FULL",
+        "MEMORY_FULL",
         "UNAUTHENTICATED",
         "PERMISSION_DENIED",
         "COLLECTION_NOT_FOUND",

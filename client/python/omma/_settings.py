@@ -148,7 +148,8 @@ class Backoff:
 def retry_delay(error: errors.OmmaError) -> float | None:
     """Returns the seconds after which a retry may help; None if it will not."""
     # A full disk needs a person, who should know it at once.
-    return error.retry_after if error.code in _RETRYABLE_CODES and error.reason != "DISK_FULL" else None
+    is_full = error.reason in ("DISK_FULL", "MEMORY_FULL")
+    return error.retry_after if error.code in _RETRYABLE_CODES and not is_full else None
 
 
 class RetryState:

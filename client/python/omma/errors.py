@@ -73,6 +73,7 @@ _ADVICE = {
     "PERMISSION_DENIED": "use an API key that may do this",
     "OVERLOADED": "slow down and try again",
     "INDEX_BEHIND": "slow down and try again",
+    "MEMORY_FULL": "give the server more memory, or delete collections",
     "DISK_FULL": "free space on the server's disk",
     "OUTCOME_UNKNOWN": "try again",
     "DEADLINE_EXCEEDED": "allow more time with connect(timeout=…); a write may still take effect",
@@ -230,6 +231,7 @@ class OverloadedError(OmmaError):
     - `OVERLOADED`: the server has too many requests.
     - `INDEX_BEHIND`: too many new images wait to be indexed.
     - `DISK_FULL`: the disks of the server are nearly full.
+    - `MEMORY_FULL`: the memory of a node is nearly full.
     - `MESSAGE_TOO_LARGE`: the request has too many bytes.
     - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, of aliases or of models.
     """

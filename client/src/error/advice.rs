@@ -32,6 +32,7 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::PermissionDenied => "use credentials that may do this",
         Reason::Overloaded | Reason::IndexBehind => "slow down and try again",
         Reason::DiskFull => "make room on the nodes' disks, or add nodes",
+        Reason::MemoryFull => "give the nodes more memory, add nodes, or delete collections",
         Reason::BackupExpired => "begin the backup of the group again",
         Reason::OutcomeUnknown => "repeat it with the same request id",
         Reason::DeadlineExceeded => "allow more time; a write may still take effect",
@@ -69,5 +70,5 @@ pub(super) fn for_failure(failure: TransportFailure) -> &'static str {
 
 /// Whether the last attempt's error explains the missing answer better than the passed deadline.
 pub(super) fn explains_timeout(reason: Option<Reason>) -> bool {
-    matches!(reason, Some(Reason::Overloaded | Reason::IndexBehind | Reason::DiskFull))
+    matches!(reason, Some(Reason::Overloaded | Reason::IndexBehind | Reason::DiskFull | Reason::MemoryFull))
 }

@@ -138,7 +138,7 @@ impl Driver {
         };
         let age = now.saturating_duration_since(pending.since);
         if let Err(error) = &outcome
-            && (self.options.retry_on_full_disk || error.reason() != Some(Reason::DiskFull))
+            && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
             && let Some(wait) = wait_for_refused(error, pending.refusals, age, self.options.answer_timeout)
         {
             pending.refusals += 1;

@@ -32,8 +32,8 @@ pub struct IngestOptions {
     /// Longest wait for any answer while some are due; after that, the stream counts as broken. Also how long a single
     /// image is retried after temporary errors.
     pub answer_timeout: Duration,
-    /// Whether images are retried, for `answer_timeout`, while disks are full. If not, they fail at once.
-    pub retry_on_full_disk: bool,
+    /// Whether images are retried, for `answer_timeout`, while disks or memory are full. If not, they fail at once.
+    pub retry_when_full: bool,
 }
 
 impl Default for IngestOptions {
@@ -43,7 +43,7 @@ impl Default for IngestOptions {
             window_bytes: 32 << 20,
             reconnects: 20,
             answer_timeout: Duration::from_secs(30),
-            retry_on_full_disk: true,
+            retry_when_full: true,
         }
     }
 }

@@ -99,7 +99,7 @@ pub(crate) fn with_content(
     answers: &NodeAnswers,
     leader: impl Fn(GroupId) -> Option<NodeId>,
 ) -> Result<Collection, ApiError> {
-    let (mut image_count, mut thumbnail_bytes, mut digest) = (0, 0, Some(0u128));
+    let (mut image_count, mut thumbnail_bytes, mut memory_bytes, mut digest) = (0, 0, 0, Some(0u128));
     let mut vectors = collection.vectors.clone();
     // A group without slots only has copies, if any images.
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
@@ -118,6 +118,7 @@ pub(crate) fn with_content(
         let count = count.cloned().unwrap_or_default();
         image_count += count.image_count;
         thumbnail_bytes += count.thumbnail_bytes;
+        memory_bytes += count.memory_bytes;
         for vector in &mut vectors {
             *vector.image_count.get_or_insert(0) += count.vector_counts.get(&vector.id).unwrap_or(&0);
         }
@@ -131,6 +132,7 @@ pub(crate) fn with_content(
     Ok(Collection {
         image_count: Some(image_count),
         thumbnail_bytes: Some(thumbnail_bytes),
+        memory_bytes: Some(memory_bytes),
         digest,
         vectors,
         ..collection
@@ -191,6 +193,7 @@ mod tests {
                 vector_counts: [(1, images)].into(),
                 digest: vec![images as u8; 16].into(),
                 thumbnail_bytes: 100 * images,
+                memory_bytes: 400 * images,
             }],
         }
     }

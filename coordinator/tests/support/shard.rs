@@ -248,6 +248,7 @@ impl ShardService for FakeNode {
             image_count,
             digest: vec![1; 16].into(),
             thumbnail_bytes: 0,
+            memory_bytes: 0,
         });
         let encoder = pb::EncoderStatus { vector_space: state.metadata.encoder_space.clone(), ..Default::default() };
         Ok(Response::new(node::GetNodeStatusResponse {

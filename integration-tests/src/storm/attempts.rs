@@ -44,6 +44,7 @@ fn had_no_effect(reason: Reason) -> bool {
             | Reason::Overloaded
             | Reason::IndexBehind
             | Reason::DiskFull
+            | Reason::MemoryFull
     )
 }
 

@@ -24,9 +24,9 @@ use serde_json::json;
 const SEEDS: [u64; 1] = [1];
 const CLIENTS: usize = 6;
 
-/// Even a small index keeps codes.
+/// Even a small index keeps codes, in several parts.
 fn with_codes(options: ClusterOptions) -> ClusterOptions {
-    options.shard_flags(&["--codes-above-mib", "0"])
+    options.shard_flags(&["--codes-above-mib", "0", "--index-part-size", "60"])
 }
 
 fn told(seed: u64, report: &Report) -> serde_json::Value {

@@ -6055,6 +6055,9 @@ pub struct CollectionCount {
     /// Number of images that have a vector, by its id.
     #[prost(btree_map = "uint32, uint64", tag = "6")]
     pub vector_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
+    /// Of its indexes, approximately.
+    #[prost(uint64, tag = "7")]
+    pub memory_bytes: u64,
 }
 impl ::prost::Name for CollectionCount {
     const NAME: &'static str = "CollectionCount";
@@ -6216,6 +6219,9 @@ pub struct GetDigestsResponse {
     /// The node's disk is nearly full, and it refuses new images.
     #[prost(bool, tag = "2")]
     pub disk_nearly_full: bool,
+    /// The same of its memory. Then no group with a replica on it accepts new images.
+    #[prost(bool, tag = "3")]
+    pub memory_nearly_full: bool,
 }
 impl ::prost::Name for GetDigestsResponse {
     const NAME: &'static str = "GetDigestsResponse";

@@ -2520,6 +2520,11 @@ pub struct Collection {
     /// Images keep where their pictures were taken: see Image.file_attributes.
     #[prost(bool, tag = "14")]
     pub keep_places: bool,
+    /// Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
+    /// image_count.
+    #[prost(uint64, optional, tag = "15")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: ::core::option::Option<u64>,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";

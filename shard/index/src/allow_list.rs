@@ -3,22 +3,19 @@
 //! A search of the graph also visits rows that it may not return, and costs about `1 / share` as much as one without a filter. A scan
 //! costs `share · size`. Both cost the same where `allowed² = ROWS_PER_WALK · size`.
 
+use std::ops::RangeInclusive;
+
 /// The keys that a search may return.
 pub trait AllowList: Sync {
     /// Whether the search may return this key. Called for many rows, so it must be fast.
     fn contains(&self, key: u64) -> bool;
 
-    /// Number of keys.
-    fn len(&self) -> usize;
+    /// Number of keys in a range, in which the index has `of_keys`. A large number may be an estimate.
+    fn count(&self, within: RangeInclusive<u64>, of_keys: usize) -> usize;
 
-    /// Whether no key is allowed.
-    fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// Calls `each` once for each key, ascending, with the record's position in the attribute index. Both indexes mostly have the same
-    /// records in the same order, so that the distance between two positions tells where the next key is.
-    fn for_each(&self, each: &mut dyn FnMut(usize, u64));
+    /// Calls `each` once for each key in a range, ascending, with the record's position in the attribute index. Both indexes mostly have
+    /// the same records in the same order, so that the distance between two positions tells where the next key is.
+    fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64));
 }
 
 /// Cost of a search of the graph without a filter, in scanned rows. Measured; see `docs/performance.md`.

@@ -19,56 +19,49 @@ type Item = [i8; size_of::<u32>()];
 
 /// Builds one graph.
 pub(super) struct Builder {
-    index: Index,
+    /// `None` unless it is needed for inserts: searches do not use it.
+    engine: Option<Index>,
+    /// The engine's own file, while the engine is not loaded.
+    saved: Vec<u8>,
     config: IndexConfig,
     /// See [`Builder::levels`].
     levels: Vec<u8>,
-    /// What [`Builder::save`] has returned, until the engine has loaded it.
-    saved: Vec<u8>,
 }
 
 impl Builder {
-    pub(super) fn new(config: &IndexConfig) -> Result<Self, IndexError> {
-        if config.dimension == 0 || config.threads == 0 || config.expansion_add == 0 || config.expansion_search == 0 {
-            return Err(IndexError::Config("dimension, threads and expansions must be at least 1"));
-        }
-        if config.connectivity < 2 {
-            return Err(IndexError::Config("connectivity must be at least 2"));
-        }
-        let index = Index::new(&IndexOptions {
-            dimensions: size_of::<Item>(),
-            metric: MetricKind::IP,
-            quantization: ScalarKind::I8,
-            connectivity: config.connectivity,
-            expansion_add: config.expansion_add,
-            expansion_search: 1,
-            multi: false,
-        })
-        .map_err(engine_error)?;
-        Ok(Self { index, config: config.clone(), levels: Vec::new(), saved: Vec::new() })
+    pub(super) fn new(config: &IndexConfig) -> Self {
+        Self { engine: None, saved: Vec::new(), config: config.clone(), levels: Vec::new() }
     }
 
     /// A builder of a restored graph, from what [`Builder::levels`] and [`Builder::save`] have returned.
     pub(super) fn restore(config: &IndexConfig, levels: Vec<u8>, mut saved: Vec<u8>) -> Result<Self, IndexError> {
         let engines = saved.len().saturating_sub(blake3::OUT_LEN);
-        if saved[engines..] != *seal(&levels, &saved[..engines]).as_bytes() {
+        if saved[engines..] != *digest(&levels, &saved[..engines]).as_bytes() {
             return Err(IndexError::Checkpoint("a graph of other rows, or of another version of usearch".into()));
         }
         saved.truncate(engines);
-        Ok(Self { levels, saved, ..Self::new(config)? })
+        Ok(Self { levels, saved, ..Self::new(config) })
     }
 
-    /// The engine's own file, sealed together with the `levels` that are saved beside it.
+    /// The engine's own file, and a digest of it and of the `levels` that are saved beside it.
     pub(super) fn save(&self, levels: &[u8]) -> Result<Vec<u8>, IndexError> {
-        let length = if self.index.size() == 0 { self.saved.len() } else { self.index.serialized_length() };
-        let mut saved = Vec::with_capacity(length + blake3::OUT_LEN);
-        saved.extend(&self.saved);
-        if self.index.size() > 0 {
-            saved.resize(length, 0);
-            self.index.save_to_buffer(&mut saved).map_err(engine_error)?;
-        }
-        saved.extend(seal(levels, &saved).as_bytes());
+        let mut saved = self.engine.as_ref().map_or_else(|| Ok(self.saved.clone()), file_of)?;
+        saved.reserve_exact(blake3::OUT_LEN);
+        saved.extend(digest(levels, &saved).as_bytes());
         Ok(saved)
+    }
+
+    /// Replaces the engine by its file, until the next insert.
+    pub(super) fn unload(&mut self) -> Result<(), IndexError> {
+        if let Some(engine) = &self.engine {
+            (self.saved, self.engine) = (file_of(engine)?, None);
+        }
+        Ok(())
+    }
+
+    /// Frees the engine for good. Nothing may be inserted afterwards.
+    pub(super) fn discard_engine(&mut self) {
+        (self.engine, self.saved) = (None, Vec::new());
     }
 
     /// How many levels the node of each row has; 0 if the row has none. There may be fewer of them than rows.
@@ -76,15 +69,24 @@ impl Builder {
         &self.levels
     }
 
-    /// Loads a restored graph into the engine before the first insert: searches do not need it there.
-    fn load(&mut self) -> Result<(), IndexError> {
+    /// Takes the engine, or a new one with the saved graph.
+    fn take_engine(&mut self) -> Result<Index, IndexError> {
+        if let Some(engine) = self.engine.take() {
+            return Ok(engine);
+        }
+        let options = IndexOptions {
+            dimensions: size_of::<Item>(),
+            metric: MetricKind::IP,
+            quantization: ScalarKind::I8,
+            connectivity: self.config.connectivity,
+            ..IndexOptions::default()
+        };
+        let engine = Index::new(&options).map_err(engine_error)?;
         if !self.saved.is_empty() {
-            self.index.load_from_buffer(&self.saved).map_err(engine_error)?;
-            // Loading resets it to its default.
-            self.index.change_expansion_add(self.config.expansion_add);
+            engine.load_from_buffer(&self.saved).map_err(engine_error)?;
             self.saved = Vec::new();
         }
-        Ok(())
+        Ok(engine)
     }
 
     /// Inserts `rows` on up to `threads` threads, and copies the changed links to `graph`. Skips rows that are there already. After an
@@ -97,34 +99,39 @@ impl Builder {
         threads: usize,
         graph: &Graph,
     ) -> Result<Vec<(usize, usize)>, IndexError> {
-        self.load()?;
-        compare_rows_of(view.clone(), &mut self.index)?;
-        let need = self.index.size() + rows.len();
-        if need > self.index.capacity() {
-            let capacity = need.max(self.index.capacity() + self.index.capacity() / 4).max(FIRST_CAPACITY);
-            self.index.reserve_capacity_and_threads(capacity, self.config.threads).map_err(engine_error)?;
+        let mut engine = self.take_engine()?;
+        let added = self.add(&mut engine, view, rows, threads);
+        let removed = added.map(|()| self.publish(&engine, view, rows, graph));
+        self.engine = Some(engine);
+        removed
+    }
+
+    fn add(&self, engine: &mut Index, view: &View, rows: &[usize], threads: usize) -> Result<(), IndexError> {
+        compare_rows_of(view.clone(), engine)?;
+        // The noise in the scores of codes hides what more candidates would gain.
+        engine.change_expansion_add(self.config.expansion_add.div_ceil(if view.quantiser().is_some() { 2 } else { 1 }));
+        let need = engine.size() + rows.len();
+        if need > engine.capacity() {
+            let capacity = need.max(engine.capacity() + engine.capacity() / 4).max(FIRST_CAPACITY);
+            engine.reserve_capacity_and_threads(capacity, self.config.threads).map_err(engine_error)?;
         }
-        let index = &self.index;
-        in_parallel(rows, threads, |rows| {
-            let new = rows.iter().filter(|row| !index.contains(**row as u64));
-            new.copied().try_for_each(|row| {
-                let item: Item = (row as u32).to_le_bytes().map(u8::cast_signed);
-                index.add(row as u64, &item).map_err(engine_error)
-            })
-        })?;
-        Ok(self.publish(view, rows, graph))
+        let add = |row: &usize| {
+            let item: Item = (*row as u32).to_le_bytes().map(u8::cast_signed);
+            if engine.contains(*row as u64) { Ok(()) } else { engine.add(*row as u64, &item).map_err(engine_error) }
+        };
+        in_parallel(rows, threads, |rows| rows.iter().try_for_each(add)).map(drop)
     }
 
     /// Copies the changed links: those of the new rows and of their neighbours.
-    fn publish(&mut self, view: &View, rows: &[usize], graph: &Graph) -> Vec<(usize, usize)> {
+    fn publish(&mut self, engine: &Index, view: &View, rows: &[usize], graph: &Graph) -> Vec<(usize, usize)> {
         let links = |row: usize, level| {
             // All at once, so that the waits for memory overlap.
-            let mut neighbours = self.index.neighbors(row as u64, level);
+            let mut neighbours = engine.neighbors(row as u64, level);
             let mut rows = vec![0; neighbours.total()];
             neighbours.drain_into(&mut rows);
             rows.into_iter().map(|row| row as u32)
         };
-        let levels: Vec<(usize, usize)> = rows.iter().map(|row| (*row, self.index.level_of_key(*row as u64))).collect();
+        let levels: Vec<(usize, usize)> = rows.iter().map(|row| (*row, engine.level_of_key(*row as u64))).collect();
         let mut changed: HashSet<(usize, usize)> = HashSet::new();
         for (row, highest) in &levels {
             for level in 0..=*highest {
@@ -166,8 +173,14 @@ fn compare_rows_of(view: View, index: &mut Index) -> Result<(), IndexError> {
     i8::change_metric(index, Box::new(move |a, b| 1.0 - view.dot_of_rows(row(a), row(b)))).map_err(engine_error)
 }
 
+fn file_of(engine: &Index) -> Result<Vec<u8>, IndexError> {
+    let mut file = vec![0; engine.serialized_length()];
+    engine.save_to_buffer(&mut file).map_err(engine_error)?;
+    Ok(file)
+}
+
 /// The engine follows the links in its file without checks. So it only gets one that this version has written, for these rows.
-fn seal(levels: &[u8], file: &[u8]) -> blake3::Hash {
+fn digest(levels: &[u8], file: &[u8]) -> blake3::Hash {
     let mut hasher = blake3::Hasher::new();
     hasher
         .update(usearch::version().as_bytes())
@@ -214,7 +227,7 @@ mod tests {
         let config = IndexConfig { connectivity: 4, ..IndexConfig::new(2) };
         let (rows, graph) = (Rows::new(config.layout()), Graph::default());
         (0..500u16).for_each(|i| assert!(rows.push(u64::from(i) + 1, &[f32::from(i).sin(), f32::from(i).cos()])));
-        let (view, mut built) = (rows.view(), Builder::new(&config).unwrap());
+        let (view, mut built) = (rows.view(), Builder::new(&config));
         // Not all rows become nodes, and these not in their order.
         let nodes: Vec<usize> = (0..500).rev().filter(|row| row % 7 != 0).collect();
         built.insert(&view, &nodes, 2, &graph).unwrap();
@@ -222,13 +235,14 @@ mod tests {
         let mut restored = Builder::restore(&config, built.levels().to_vec(), saved.clone()).unwrap();
         assert_eq!(restored.save(built.levels()).unwrap(), saved);
         assert!(Builder::restore(&config, built.levels()[1..].to_vec(), saved).is_err());
-        restored.load().unwrap();
-        assert_eq!(restored.index.size(), nodes.len());
-        assert!(built.levels().iter().any(|levels| *levels > 2));
+        let (levels, restored, built) =
+            (built.levels.clone(), restored.take_engine().unwrap(), built.take_engine().unwrap());
+        assert_eq!(restored.size(), nodes.len());
+        assert!(levels.iter().any(|levels| *levels > 2));
         for row in nodes {
-            assert_eq!(restored.index.level_of_key(row as u64), built.index.level_of_key(row as u64));
-            for level in 0..usize::from(built.levels()[row]) {
-                let links = |builder: &Builder| builder.index.neighbors(row as u64, level).collect::<Vec<_>>();
+            assert_eq!(restored.level_of_key(row as u64), built.level_of_key(row as u64));
+            for level in 0..usize::from(levels[row]) {
+                let links = |engine: &Index| engine.neighbors(row as u64, level).collect::<Vec<_>>();
                 assert_eq!(links(&restored), links(&built), "row {row}, level {level}");
             }
         }

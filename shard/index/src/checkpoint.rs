@@ -1,18 +1,21 @@
-//! The file format of an index: its embeddings, and the graph over them.
+//! The file format of an index: its parts, each with its embeddings and the graph over them. All numbers are little-endian.
 //!
-//! `OMIX`, u32 version, u32 dimension, u32 form of the rows; u64 number of rows, duplicates, extra links, checked rows. If the rows are
-//! codes, their centre (f32). For each row its key (u64), two scales (f32), high bytes or code, low bytes. For each duplicate the rows
-//! (u32) of the original and of itself. For each of [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row
-//! the number (u8) of levels on which it has links, 0 if it is not in the graph. For each of these levels, row by row, the number of links
-//! and the rows that they lead to (u32). Then the length (u64) and the bytes of [`Builder::save`]. All numbers are little-endian.
+//! `OMIX`, u32 version, u32 dimension, u32 form of the rows, u32 number of parts. If the rows are codes, their centre (f32).
+//!
+//! A part: u64 number of rows, duplicates, extra links, verified rows. For each row its key (u64), two scales (f32), high bytes or code,
+//! low bytes. For each duplicate the rows (u32) of the original and of itself. For each of
+//! [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row the number (u8) of levels on which it has links, 0
+//! if it is not in the graph. For each of these levels, row by row, the number of links and the rows that they lead to (u32). Then the
+//! length (u64) and the bytes of [`Builder::save`].
 
 use std::io::{BufWriter, Read, Write};
+use std::sync::Arc;
 
 use super::builder::Builder;
 use super::codes::Quantiser;
-use super::generation::IndexGeneration;
 use super::graph::Graph;
 use super::memory::{signed, unsigned};
+use super::part::Part;
 use super::quantize::Scales;
 use super::rows::{Layout, Row, Rows, View};
 use super::{IndexConfig, IndexError};
@@ -25,28 +28,34 @@ const CODES: u32 = 2;
 /// Bytes of a row's key and scales.
 const ROW_HEAD: usize = 16;
 
-/// Serialises the first rows, as many as `levels`, and their graph. `levels`: see [`Builder::levels`]. `last_pass_rows`: see
-/// [`super::live::LiveIndex::verify`].
-pub(super) fn write(
-    of: &IndexGeneration,
+/// Serialises what the graphs of `parts` cover. There is at least one, and all have the same form.
+pub(super) fn write(parts: &[Arc<Part>], out: &mut dyn Write) -> std::io::Result<()> {
+    let (view, mut out) = (parts[0].rows.view(), BufWriter::with_capacity(1 << 20, out));
+    let form = view.quantiser().map_or(u32::from(view.layout.low), |_| CODES);
+    let head = [VERSION, parts[0].config.dimension as u32, form, parts.len() as u32];
+    out.write_all(MAGIC)?;
+    out.write_all(head.map(u32::to_le_bytes).as_flattened())?;
+    view.quantiser().iter().flat_map(|of| &of.centre).try_for_each(|number| out.write_all(&number.to_le_bytes()))?;
+    parts.iter().try_for_each(|part| part.export(&mut out))?;
+    out.flush()
+}
+
+/// Serialises the first rows of a part, as many as `levels`, and their graph. `levels`: see [`Builder::levels`].
+pub(super) fn write_part(
+    of: &Part,
     builder: &Builder,
     levels: &[u8],
-    last_pass_rows: usize,
-    out: &mut dyn Write,
+    verified: usize,
+    out: &mut impl Write,
 ) -> std::io::Result<()> {
-    let (graph, view, mut out) = (&of.graph, of.rows.view(), BufWriter::with_capacity(1 << 20, out));
+    let (graph, view) = (&of.graph, of.rows.view());
     let extra: Vec<(u32, u32)> = graph.extra().pairs().collect();
     let copies: Vec<(u32, u32)> = {
         let copies = graph.copies.read();
         copies.iter().flat_map(|(original, copies)| copies.iter().map(|copy| (*original, *copy))).collect()
     };
-    let form = view.quantiser().map_or(u32::from(view.layout.low), |_| CODES);
-    out.write_all(MAGIC)?;
-    out.write_all([VERSION, of.config.dimension as u32, form].map(u32::to_le_bytes).as_flattened())?;
-    out.write_all(
-        [levels.len(), copies.len(), extra.len(), last_pass_rows].map(|n| (n as u64).to_le_bytes()).as_flattened(),
-    )?;
-    view.quantiser().iter().flat_map(|of| &of.centre).try_for_each(|number| out.write_all(&number.to_le_bytes()))?;
+    let counts = [levels.len(), copies.len(), extra.len(), verified];
+    out.write_all(counts.map(|n| (n as u64).to_le_bytes()).as_flattened())?;
     for number in 0..levels.len() {
         let row = view.row(number);
         out.write_all(&view.key(number).to_le_bytes())?;
@@ -66,12 +75,11 @@ pub(super) fn write(
     }
     let saved = builder.save(levels).map_err(std::io::Error::other)?;
     out.write_all(&(saved.len() as u64).to_le_bytes())?;
-    out.write_all(&saved)?;
-    out.flush()
+    out.write_all(&saved)
 }
 
-/// Reads what [`write`] wrote. Also returns `last_pass_rows`.
-pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGeneration, usize), IndexError> {
+/// Reads what [`write`] wrote.
+pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<Vec<Arc<Part>>, IndexError> {
     let (layout, mut input) = (config.layout(), Input(export));
     if &input.array()? != MAGIC {
         return Err(damaged("no index"));
@@ -79,17 +87,30 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
     if input.small()? != VERSION {
         return Err(damaged("another version"));
     }
-    let [dimension, form] = [input.small()?, input.small()?];
+    let [dimension, form, count] = [input.small()?, input.small()?, input.small()?];
     if dimension as usize != layout.dimension || ![u32::from(layout.low), CODES].contains(&form) {
         return Err(damaged("another dimension or quantization"));
     }
-    let [count, copies, extra, last_pass_rows] = [input.large()?, input.large()?, input.large()?, input.large()?];
-    let rows =
-        if form == CODES { Rows::of_codes(layout, read_quantiser(&mut input, dimension)?) } else { Rows::new(layout) };
+    let no_rows = match form {
+        CODES => Rows::of_codes(layout, Arc::new(read_quantiser(&mut input, dimension)?)),
+        _ => Rows::new(layout),
+    };
+    let parts = (0..count).map(|_| read_part(&mut input, config, no_rows.emptied()).map(Arc::new));
+    let parts = parts.collect::<Result<Vec<_>, _>>()?;
+    let keys: Vec<_> = parts.iter().filter_map(|part| part.keys()).collect();
+    if parts.is_empty() || !keys.is_sorted_by(|a, b| a.end() < b.start()) {
+        return Err(damaged("no parts, or parts whose keys do not ascend"));
+    }
+    Ok(parts)
+}
+
+/// `rows` are empty.
+fn read_part(input: &mut Input<impl Read>, config: &IndexConfig, rows: Rows) -> Result<Part, IndexError> {
+    let [count, copies, extra, verified] = [input.large()?, input.large()?, input.large()?, input.large()?];
     let (layout, graph) = (rows.layout, Graph::default());
     let mut row = vec![0; ROW_HEAD + layout.dimension * (1 + usize::from(layout.low))];
     for _ in 0..count {
-        read_row(&mut input, &mut row, layout, &rows)?;
+        read_row(input, &mut row, layout, &rows)?;
     }
     let mut pair = || match (input.small()?, input.small()?) {
         (first, second) if first.max(second) as usize >= count => Err(damaged("a row that does not exist")),
@@ -102,13 +123,13 @@ pub(super) fn read(export: impl Read, config: &IndexConfig) -> Result<(IndexGene
     for _ in 0..extra {
         graph.add_extra([pair()?]);
     }
-    let levels = read_links(&mut input, config.connectivity, &rows.view(), &graph)?;
+    let levels = read_links(input, config.connectivity, &rows.view(), &graph)?;
     let (length, mut saved) = (input.large()?, Vec::new());
     // Reserved at once, as far as that is plausible: a vector that grows may take twice its size.
     saved.reserve_exact(length.min(count * 4 * layout.row_bytes()));
-    input.0.take(length as u64).read_to_end(&mut saved).map_err(damaged)?;
+    input.0.by_ref().take(length as u64).read_to_end(&mut saved).map_err(damaged)?;
     graph.set_indexed_rows(count);
-    Ok((IndexGeneration::of(config, rows, graph, Builder::restore(config, levels, saved)?), last_pass_rows.min(count)))
+    Ok(Part::of(config, rows, graph, Builder::restore(config, levels, saved)?, verified.min(count)))
 }
 
 fn read_quantiser(input: &mut Input<impl Read>, dimension: u32) -> Result<Quantiser, IndexError> {

@@ -22,6 +22,11 @@ const DEVIATION: f32 = 0.8;
 /// Standard deviations in the error of a candidate.
 const SIGMAS: f32 = 2.5;
 
+/// Size of the code of an embedding with so many numbers.
+pub(super) fn code_bytes(dimension: usize) -> usize {
+    dimension.next_multiple_of(64).max(MIN_BITS) / 8
+}
+
 /// Makes and compares the codes of one index.
 #[derive(Debug)]
 pub(super) struct Quantiser {
@@ -33,7 +38,7 @@ pub(super) struct Quantiser {
 
 impl Quantiser {
     pub(super) fn new(centre: Vec<f32>) -> Self {
-        let bits = centre.len().next_multiple_of(64).max(MIN_BITS);
+        let bits = 8 * code_bytes(centre.len());
         let cosines = (0..=bits).map(|differing| (PI * differing as f32 / bits as f32).cos()).collect();
         Self { centre, rotation: Rotation::new(bits), cosines }
     }

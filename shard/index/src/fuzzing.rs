@@ -17,9 +17,9 @@ pub fn graph(bytes: &[u8]) {
         expansion_add: 16,
         expansion_search: 16,
         exact_below: 0,
-        codes_above_bytes: usize::MAX,
+        part_rows: 16,
         threads: 4,
-        dimension: 4,
+        ..IndexConfig::new(4)
     };
     let Ok(index) = LiveIndex::restore(small, bytes) else { return };
     index.remove(4096);

@@ -1,7 +1,8 @@
 //! The indexes of one collection in one replica: a vector index, and an index of [`attributes`] for filters.
 //!
 //! A [`LiveIndex`] keeps all embeddings in contiguous memory. An HNSW graph covers most of them; searches scan the rest, which
-//! still waits for the graph. A large index can keep only short codes of them. The index knows keys and unit vectors only: no stores, records or Raft.
+//! still waits for the graph. A large index keeps only short codes of them, and has several parts with a graph each.
+//! The index knows keys and unit vectors only: no stores, records or Raft.
 //!
 //! Keys ascend in the order in which records are written, and never repeat. A key may have several vectors. 0 is not a key; it means "none yet".
 
@@ -19,7 +20,6 @@ mod codes;
 mod dot;
 #[doc(hidden)]
 pub mod fuzzing;
-mod generation;
 mod graph;
 // `hamming`, `int8`, `memory` and `rows` use vector instructions, and memory that is read while other parts of it are written.
 #[allow(unsafe_code)]
@@ -29,6 +29,7 @@ mod int8;
 mod live;
 #[allow(unsafe_code)]
 mod memory;
+mod part;
 mod quantize;
 mod query;
 mod rotation;
@@ -43,7 +44,8 @@ use omma_common::topk::Ranked;
 
 pub use allow_list::AllowList;
 pub use dot::dot;
-pub use live::{Exported, IndexStats, LiveIndex, SearchOptions};
+pub use live::search::SearchOptions;
+pub use live::{Exported, IndexStats, LiveIndex};
 
 use rows::Layout;
 
@@ -70,7 +72,7 @@ impl Quantization {
     }
 }
 
-/// Configuration of an index. All but `expansion_search`, `exact_below`, `codes_above_bytes` and `threads` shape the graph, and must not change while it exists.
+/// Configuration of an index. The first three fields must not change while it exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexConfig {
     /// Numbers per embedding, at least 1.
@@ -85,8 +87,10 @@ pub struct IndexConfig {
     pub expansion_search: usize,
     /// Searches scan indexes with fewer vectors, which is faster than the graph, and exact.
     pub exact_below: usize,
-    /// Once its embeddings take more memory than this, the index replaces them by codes of one bit for each number, for good.
+    /// Once that saves so much memory, the index replaces its embeddings by codes of one bit for each number, for good.
     pub codes_above_bytes: usize,
+    /// A new part begins once the last one has so many vectors, and a quarter of those before it. At least 1.
+    pub part_rows: usize,
     /// Threads that build the graph at most, while nobody searches.
     pub threads: usize,
 }
@@ -96,6 +100,12 @@ pub const DEFAULT_EXPANSION_SEARCH: usize = 192;
 
 /// Default of [`IndexConfig::exact_below`]. This crate's tests have few vectors and search the graph.
 pub const DEFAULT_EXACT_BELOW: usize = if cfg!(test) { 0 } else { 2_000 };
+
+/// Default of [`IndexConfig::codes_above_bytes`]: about 190,000 embeddings of 768 numbers.
+pub const DEFAULT_CODES_ABOVE_BYTES: usize = 256 << 20;
+
+/// Default of [`IndexConfig::part_rows`].
+pub const DEFAULT_PART_ROWS: usize = 1_000_000;
 
 impl IndexConfig {
     /// The defaults for embeddings of `dimension` numbers.
@@ -108,9 +118,22 @@ impl IndexConfig {
             expansion_add: 128,
             expansion_search: DEFAULT_EXPANSION_SEARCH,
             exact_below: DEFAULT_EXACT_BELOW,
-            codes_above_bytes: usize::MAX,
+            codes_above_bytes: DEFAULT_CODES_ABOVE_BYTES,
+            part_rows: DEFAULT_PART_ROWS,
             threads: (2 * cores).max(4),
         }
+    }
+
+    fn check(&self) -> Result<(), IndexError> {
+        if [self.dimension, self.threads, self.expansion_add, self.expansion_search, self.part_rows].contains(&0) {
+            return Err(IndexError::Config("dimension, threads, expansions and the size of parts must be at least 1"));
+        }
+        if self.connectivity < 2 { Err(IndexError::Config("connectivity must be at least 2")) } else { Ok(()) }
+    }
+
+    /// Most rows of a part, if all others have `other_rows`. Parts grow with the index, so that searches have few to visit.
+    fn part_limit(&self, other_rows: usize) -> usize {
+        self.part_rows.max(other_rows / 4)
     }
 
     fn layout(&self) -> Layout {
@@ -122,12 +145,16 @@ impl IndexConfig {
     /// Number of candidates that a graph search keeps (HNSW's ef): the configured one times `accuracy`. If this index holds only the
     /// random share `corpus_share` (0 to 1) of the vectors that are searched, that share is enough, plus three standard deviations.
     fn effective_ef(&self, corpus_share: f64, accuracy: f32) -> usize {
-        const SIGMAS: f64 = 3.0;
         let all = (self.expansion_search as f64 * f64::from(accuracy)).clamp(1.0, MAX_EF);
-        let here = all * corpus_share.clamp(0.0, 1.0);
-        let ef = here + SIGMAS * (here * (1.0 - corpus_share.clamp(0.0, 1.0))).sqrt();
-        ef.max(graph::QUICK_EF as f64).min(all).ceil() as usize
+        share_of(all, corpus_share).max(graph::QUICK_EF as f64).min(all).ceil() as usize
     }
+}
+
+/// How many of the `best` are hardly ever exceeded by a random `share` (0 to 1) of all.
+fn share_of(best: f64, share: f64) -> f64 {
+    const SIGMAS: f64 = 3.0;
+    let share = share.clamp(0.0, 1.0);
+    (best * share + SIGMAS * (best * share * (1.0 - share)).sqrt()).min(best)
 }
 
 /// Upper limit of the candidates that a search keeps.

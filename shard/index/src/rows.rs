@@ -15,7 +15,9 @@ use super::quantize::{Scales, decode, encode};
 
 /// Rows of the first segment. Each next segment is twice as large: small collections take little memory, and most rows of large ones are
 /// in huge pages.
-const FIRST_SEGMENT_ROWS: usize = 1024;
+const FIRST_SEGMENT_ROWS: usize = 4;
+/// In a segment, the high bytes of at most so many rows alternate with their low bytes.
+const BLOCK_ROWS: usize = 1024;
 /// The scales, two f32, follow the high bytes of each row.
 const SCALES_BYTES: usize = 2 * size_of::<f32>();
 
@@ -45,15 +47,25 @@ impl Layout {
         self.dimension + SCALES_BYTES
     }
 
+    /// The same with codes of so many `bytes` in place of the numbers.
+    pub(super) fn of_codes(self, bytes: usize) -> Self {
+        Self { dimension: bytes, low: false, ..self }
+    }
+
     /// Bytes of a row, including its key and links.
     pub(super) fn row_bytes(self) -> usize {
         self.stride() * (1 + usize::from(self.low)) + size_of::<u64>() + self.links * size_of::<u32>()
     }
 
-    /// Position of a row's high bytes in its segment, in rows. Blocks of [`FIRST_SEGMENT_ROWS`] rows alternate: high bytes, low bytes.
+    /// Bytes of a row in the graph engine, which has a second copy of the links, and two tables of nodes.
+    pub(super) fn engine_bytes(self) -> usize {
+        self.links * size_of::<u32>() + 70
+    }
+
+    /// Position of a row's high bytes in its segment, in rows.
     #[inline]
     fn high(self, at: usize) -> usize {
-        at + if self.low { at / FIRST_SEGMENT_ROWS * FIRST_SEGMENT_ROWS } else { 0 }
+        at + if self.low { at / BLOCK_ROWS * BLOCK_ROWS } else { 0 }
     }
 }
 
@@ -77,6 +89,8 @@ struct Segment {
     keys: WriteOnce<u64>,
     /// See [`Layout::high`].
     bytes: WriteOnce<i8>,
+    /// Rows in a block: the distance of a row's low bytes from its high ones.
+    block: usize,
     removed: Vec<AtomicU64>,
     /// Links of each row on the ground level: row numbers plus one, then zeros.
     links: Box<[AtomicU32]>,
@@ -89,7 +103,8 @@ impl Segment {
         Self {
             keys: WriteOnce::new(rows),
             bytes: WriteOnce::new(rows * layout.stride() * (1 + usize::from(layout.low))),
-            removed: (0..rows / 64).map(|_| AtomicU64::new(0)).collect(),
+            block: rows.min(BLOCK_ROWS),
+            removed: (0..rows.div_ceil(64)).map(|_| AtomicU64::new(0)).collect(),
             links: atomics(rows * layout.links),
         }
     }
@@ -132,9 +147,9 @@ impl Rows {
     }
 
     /// Rows that have codes, and otherwise this `layout`.
-    pub(super) fn of_codes(layout: Layout, quantiser: Quantiser) -> Self {
-        let layout = Layout { dimension: quantiser.bytes(), low: false, ..layout };
-        Self { quantiser: Some(Arc::new(quantiser)), ..Self::new(layout) }
+    pub(super) fn of_codes(layout: Layout, quantiser: Arc<Quantiser>) -> Self {
+        let layout = layout.of_codes(quantiser.bytes());
+        Self { quantiser: Some(quantiser), ..Self::new(layout) }
     }
 
     /// No rows yet, in the form of these.
@@ -158,7 +173,7 @@ impl Rows {
         let (view, Layout { dimension, .. }) = (self.view(), self.layout);
         let lengths = (row.high.len(), row.low.map(<[i8]>::len));
         assert_eq!(lengths, (dimension, self.layout.low.then_some(dimension)), "a row of another layout");
-        if view.last_key().is_some_and(|last| last > key) {
+        if view.keys().is_some_and(|keys| *keys.end() > key) {
             return false;
         }
         match (0..view.len).rev().take_while(|row| view.key(*row) == key).count() {
@@ -180,7 +195,7 @@ impl Rows {
             segment.bytes.write(high, row.high);
             segment.bytes.write(high + dimension, &bytes_of(row.scales));
             if let Some(low) = row.low {
-                segment.bytes.write(high + FIRST_SEGMENT_ROWS * self.layout.stride(), low);
+                segment.bytes.write(high + segment.block * self.layout.stride(), low);
             }
         }
         self.len.store(view.len + 1, Ordering::Release);
@@ -197,9 +212,18 @@ impl Rows {
         }
     }
 
+    /// Number of different keys.
+    pub(super) fn key_count(&self) -> usize {
+        self.keys.load(Ordering::Relaxed)
+    }
+
     /// The number of rows that so many keys have on average.
     pub(super) fn rows_of_keys(&self, keys: usize) -> usize {
-        keys.saturating_mul(self.len.load(Ordering::Relaxed)) / self.keys.load(Ordering::Relaxed).max(1)
+        keys.saturating_mul(self.len()) / self.key_count().max(1)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len.load(Ordering::Acquire)
     }
 
     /// Number of removed rows.
@@ -252,7 +276,7 @@ impl View {
         // SAFETY: rows before `len` are written, and never again.
         let read = |at: usize| unsafe { segment.bytes.read(at * stride..(at + 1) * stride) };
         let high = self.layout.high(at);
-        row(read(high), self.layout.low.then(|| &read(FIRST_SEGMENT_ROWS + high)[..self.layout.dimension]))
+        row(read(high), self.layout.low.then(|| &read(segment.block + high)[..self.layout.dimension]))
     }
 
     /// Prefetches what [`Query::rough`](super::query::Query::rough) reads of a row. [`View::row`] would read the
@@ -265,8 +289,8 @@ impl View {
         prefetch(unsafe { segment.bytes.read(at * stride..(at + 1) * stride) });
     }
 
-    /// The rows of a range, in contiguous parts. Faster than [`View::row`] for each.
-    pub(super) fn parts(&self, range: Range<usize>) -> impl Iterator<Item = impl Iterator<Item = (usize, Row<'_>)>> {
+    /// The rows of a range, in contiguous runs. Faster than [`View::row`] for each.
+    pub(super) fn runs(&self, range: Range<usize>) -> impl Iterator<Item = impl Iterator<Item = (usize, Row<'_>)>> {
         const PREFETCH_DISTANCE: usize = 8;
         let (mut next, end, stride) = (range.start, range.end.min(self.len), self.layout.stride());
         std::iter::from_fn(move || {
@@ -274,12 +298,12 @@ impl View {
                 return None;
             }
             let (from, (segment, at)) = (next, self.locate(next));
-            let count = (end - from).min(FIRST_SEGMENT_ROWS - at % FIRST_SEGMENT_ROWS);
+            let count = (end - from).min(segment.block - at % segment.block);
             next += count;
             // SAFETY: rows before `len` are written, and never again.
             let read = |at: usize| unsafe { segment.bytes.read(at * stride..(at + count) * stride) };
             let high = self.layout.high(at);
-            let low = if self.layout.low { read(FIRST_SEGMENT_ROWS + high) } else { &[] };
+            let low = if self.layout.low { read(segment.block + high) } else { &[] };
             let rows = read(high);
             Some(rows.chunks_exact(stride).enumerate().map(move |(i, high)| {
                 // The hardware prefetcher stops at the end of a page.
@@ -312,10 +336,6 @@ impl View {
         // SAFETY: rows before `len` are written, and never again.
         let keys = unsafe { segment.keys.read(at..at + 1) };
         keys[0]
-    }
-
-    fn last_key(&self) -> Option<u64> {
-        self.len.checked_sub(1).map(|last| self.key(last))
     }
 
     #[inline]

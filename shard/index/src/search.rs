@@ -1,13 +1,14 @@
-//! Searches the rows of one generation: through its graph, or by a scan.
+//! Searches the rows of one part: through its graph, or by a scan.
 
 use std::collections::HashSet;
+use std::ops::RangeInclusive;
 
 use omma_common::topk::rank;
 
 use super::Candidate;
 use super::allow_list::{AllowList, SearchMethod, search_method};
 use super::beam_search::{Accept, BeamSearch, BestRows, Scored};
-use super::generation::IndexGeneration;
+use super::part::Part;
 use super::query::Query;
 use super::rows::View;
 
@@ -28,7 +29,7 @@ pub(super) struct SearchSize {
     pub(super) rows: usize,
 }
 
-impl IndexGeneration {
+impl Part {
     /// Returns the nearest live keys, best first; only those in `allowed`, if it is given.
     pub(super) fn search(
         &self,
@@ -51,7 +52,7 @@ impl IndexGeneration {
         let query = Query::new(&view, embedding);
         let lives = |row: usize| !view.is_removed(row) && allowed.is_none_or(|allowed| allowed.contains(view.key(row)));
         let accept: Option<Accept<'_>> = (allowed.is_some() || self.rows.removed() > 0).then_some(&lives);
-        let search = Search { generation: self, view: &view, query: &query, size, accept };
+        let search = Search { part: self, view: &view, query: &query, size, accept };
         let Some(allowed) = allowed else {
             let removed = self.rows.removed().min(indexed);
             let max_rejected = indexed / ROWS_PER_REJECTED;
@@ -63,34 +64,35 @@ impl IndexGeneration {
             found.extend(search.scan(scanned));
             return search.candidates(found);
         };
-        if let SearchMethod::Graph { max_rejected } =
-            search_method(self.rows.rows_of_keys(allowed.len()), indexed, size.ef)
+        let Some(keys) = view.keys() else { return Vec::new() };
+        let count = allowed.count(keys.clone(), self.rows.key_count());
+        if let SearchMethod::Graph { max_rejected } = search_method(self.rows.rows_of_keys(count), indexed, size.ef)
             && let Some(mut found) = search.search_graph(max_rejected)
         {
             found.extend(search.scan(indexed..view.len()));
             let candidates = search.candidates(found);
             // With fewer candidates the allowed rows are in parts of the graph that the search did not reach.
-            if candidates.len() >= size.wanted.min(allowed.len()) {
+            if candidates.len() >= size.wanted.min(count) {
                 return candidates;
             }
         }
-        search.candidates(search.scan_allowed(allowed))
+        search.candidates(search.scan_allowed(allowed, keys))
     }
 
-    /// Scans the rows from `from` on, which an earlier search did not see. Also returns the number of rows.
-    pub(super) fn scan_new_rows(&self, embedding: &[f32], from: usize, size: SearchSize) -> (Vec<Candidate>, usize) {
+    /// Scans the rows of the keys from `first` on.
+    pub(super) fn scan_from(&self, embedding: &[f32], first: u64, size: SearchSize) -> Vec<Candidate> {
         let view = self.rows.view();
         let query = Query::new(&view, embedding);
         let lives = |row: usize| !view.is_removed(row);
         let size = SearchSize { rows: size.wanted.saturating_mul(view.most_per_key), ..size };
-        let search = Search { generation: self, view: &view, query: &query, size, accept: Some(&lives) };
-        (search.candidates(search.scan(from..view.len())), view.len())
+        let search = Search { part: self, view: &view, query: &query, size, accept: Some(&lives) };
+        search.candidates(search.scan(view.find(first).start..view.len()))
     }
 }
 
 /// One search. The functions below return rows without an order.
 struct Search<'a> {
-    generation: &'a IndexGeneration,
+    part: &'a Part,
     view: &'a View,
     query: &'a Query<'a>,
     size: SearchSize,
@@ -101,7 +103,7 @@ impl Search<'_> {
     /// Searches the graph; `None` if the search gave up after `max_rejected` rows that it may not return.
     fn search_graph(&self, max_rejected: usize) -> Option<Vec<usize>> {
         let Self { view, query, accept, .. } = *self;
-        let (graph, ef) = (&self.generation.graph, self.size.ef.max(self.size.rows));
+        let (graph, ef) = (&self.part.graph, self.size.ef.max(self.size.rows));
         let copies = graph.copies.read();
         if copies.is_empty() {
             let found = graph.search(&BeamSearch { view, query, ef, accept, max_rejected })?;
@@ -128,8 +130,8 @@ impl Search<'_> {
     }
 
     fn compare_range(&self, rows: std::ops::Range<usize>, best: &mut BestRows, accept: impl Fn(usize) -> bool) {
-        for part in self.view.parts(rows) {
-            self.query.rough_each(part, |scored| {
+        for run in self.view.runs(rows) {
+            self.query.rough_each(run, |scored| {
                 if best.wants(scored) && accept(scored.row()) {
                     best.offer(scored);
                 }
@@ -138,16 +140,16 @@ impl Search<'_> {
     }
 
     /// Compares all rows of `allowed`.
-    fn scan_allowed(&self, allowed: &dyn AllowList) -> Vec<usize> {
+    fn scan_allowed(&self, allowed: &dyn AllowList, keys: RangeInclusive<u64>) -> Vec<usize> {
         /// Number of rows in memory at a time.
         const CHUNK: usize = 1024;
         /// Candidates for each wanted row.
         const OVERSAMPLING: usize = 4;
         // A scan misses nothing. The spare candidates only make up for scores that were rounded to high bytes.
         let capacity = self.size.ef.min(OVERSAMPLING * self.size.rows).max(self.size.rows);
-        let (mut best, mut chunk) = (BestRows::new(capacity), Vec::with_capacity(CHUNK.min(allowed.len())));
+        let (mut best, mut chunk) = (BestRows::new(capacity), Vec::with_capacity(CHUNK));
         let mut finder = self.view.finder();
-        allowed.for_each(&mut |number, key| {
+        allowed.for_each(keys, &mut |number, key| {
             chunk.extend(finder.find(number, key));
             if chunk.len() >= CHUNK {
                 self.compare(&chunk, &mut best);

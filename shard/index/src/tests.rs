@@ -2,6 +2,7 @@
 
 mod codes;
 mod measure;
+mod parts;
 pub(crate) mod recall;
 mod stress;
 

@@ -26,11 +26,12 @@ pub(super) fn check_cluster(requested: &str, own: &str) -> ApiResult<()> {
 }
 
 impl Node {
-    /// Refuses images at once if this node does not lead, disk space is low, or too many images are unindexed.
+    /// Refuses images at once if this node does not lead, disk space or memory is low, or too many images are unindexed.
     pub(crate) fn check_can_store(&self, shard: &LocalReplica, uid: u64) -> ApiResult<()> {
         // A follower cannot propose either, but would encode the pictures first.
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;
+        self.check_memory(&state)?;
         // Searches compare unindexed images one by one: with too many, they would slow down without limit.
         let (unindexed, limit) = (shard.state.unindexed(uid), self.config.flags.max_unindexed);
         if unindexed <= limit {
@@ -39,6 +40,22 @@ impl Node {
         REFUSED.with(&["unindexed"]).inc();
         let message = format!("{unindexed} images are not indexed yet (limit {limit}): send more slowly");
         Err(ApiError::new(Reason::IndexBehind, message).with_limit("max-unindexed", limit).with("unindexed", unindexed))
+    }
+
+    /// Refuses images while the memory of any member of the group is nearly full: each of them would index them.
+    fn check_memory(&self, state: &GroupState) -> ApiResult<()> {
+        let other = || state.voters.iter().chain(&state.learners).find(|node| self.has_reported_full_memory(**node));
+        let (node, why) = match (self.config.images.memory.check_for_images(), other()) {
+            (Err(why), _) => (self.node_id, format!(" ({why})")),
+            (Ok(()), Some(node)) => (*node, String::new()),
+            (Ok(()), None) => return Ok(()),
+        };
+        REFUSED.with(&["node_memory"]).inc();
+        let node = self.addresses.get(node).unwrap_or_else(|| format!("{node:x}"));
+        let text = format!(
+            "the memory of the node {node} is nearly full{why}: give it more, add nodes, or delete collections"
+        );
+        Err(ApiError::new(Reason::MemoryFull, text))
     }
 
     /// Refuses images while this node's disk is nearly full, or while so many other voters' disks are that no majority can

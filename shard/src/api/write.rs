@@ -15,7 +15,7 @@ use super::{ApiResult, ShardApi, errors, group_commit};
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::command::{self, RECORDS_PER_COMMAND, vector_set};
-use crate::images::now_micros;
+use crate::images::{now_micros, sixteen_bits};
 use crate::node::LocalReplica;
 
 impl ShardApi {
@@ -43,7 +43,8 @@ impl ShardApi {
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
         }
-        let records: Vec<PutRecord> = prepared.iter().filter_map(|p| p.as_ref().ok().cloned()).collect();
+        let mut records: Vec<PutRecord> = prepared.iter().filter_map(|p| p.as_ref().ok().cloned()).collect();
+        records.iter_mut().for_each(|record| sixteen_bits::round(record, &header.vectors));
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {

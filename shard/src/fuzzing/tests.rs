@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use super::*;
 use crate::random_attributes::attributes as some_attributes;
 use crate::store::Store;
-use omma_index::attributes::{AttributeIndex, export};
+use omma_index::attributes::AttributeIndex;
 use omma_index::{IndexConfig, LiveIndex, Quantization};
 
 /// Time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
@@ -113,6 +113,7 @@ fn a_graph(precision: u8) -> Vec<u8> {
         expansion_search: 16,
         exact_below: 0,
         codes_above_bytes: usize::MAX,
+        part_rows: 8,
         threads: 4,
         dimension: 4,
     };
@@ -131,7 +132,7 @@ fn an_attribute_index() -> Vec<u8> {
     let mut rng = StdRng::seed_from_u64(1);
     let mut index = AttributeIndex::default();
     (1..20).for_each(|n| index.insert(n << 12, &some_attributes(&mut rng)));
-    export(&RwLock::new(index), u64::MAX)
+    omma_index::attributes::fuzzing::exported(&RwLock::new(index), u64::MAX)
 }
 
 /// Two frames: an entry of 9 bytes with index 3 and metadata of 2 bytes; then an entry, a truncation and a purge.

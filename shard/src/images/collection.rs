@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use omma_common::ids::VectorId;
-use omma_proto::internal::v1::StoredCollection;
+use omma_proto::internal::v1::{StoredCollection, StoredVector};
 use omma_proto::v1::Quantization;
 use parking_lot::{Mutex, RwLock};
 
 use super::apply::digest::{self, Digest};
 use super::persist::checkpoint::{Checkpoint, CheckpointExtent};
 use super::persist::keys::RecordKey;
+use super::persist::sixteen_bits::MIN_ROUNDED_DIMENSION;
 use super::read::record_cache::RecordCache;
 use super::vector_index::VectorIndex;
 use crate::disk_space::DiskSpace;
 use crate::group::state_machine::StateError;
+use crate::memory::Memory;
 use omma_index::attributes::AttributeIndex;
-use omma_index::{DEFAULT_EXACT_BELOW, DEFAULT_EXPANSION_SEARCH, IndexConfig, IndexError, IndexStats, LiveIndex};
+use omma_index::{IndexConfig, IndexError, IndexStats, LiveIndex};
 
 /// Default size of the cache of recently read records, in bytes.
 const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
@@ -24,7 +26,7 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 /// Settings of a replica's image state.
 #[derive(Debug, Clone)]
 pub struct ImagesConfig {
-    /// Precision of the vectors in the index; `None`: the default. Records keep f32, which ranks the hits.
+    /// Precision of the vectors in the index; `None`: the default. The stored embeddings rank the hits.
     pub precision: Option<omma_index::Quantization>,
     /// Threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
@@ -34,6 +36,10 @@ pub struct ImagesConfig {
     pub exact_below: usize,
     /// Larger indexes keep codes: see [`omma_index::IndexConfig`].
     pub codes_above_bytes: usize,
+    /// Size of the first parts of an index: see [`omma_index::IndexConfig`].
+    pub part_rows: usize,
+    /// Rebuilds and checkpoints wait while too little is free.
+    pub memory: Memory,
     /// Checkpoints are written only while the disk has enough free space.
     pub disk_space: DiskSpace,
     /// Cache of recently read records, shared by all groups.
@@ -42,11 +48,18 @@ pub struct ImagesConfig {
 
 impl Default for ImagesConfig {
     fn default() -> Self {
-        let index_threads = std::thread::available_parallelism().map_or(2, usize::from) + 1;
-        let (precision, expansion_search, exact_below) = (None, DEFAULT_EXPANSION_SEARCH, DEFAULT_EXACT_BELOW);
-        let (disk_space, record_cache) = (DiskSpace::unchecked(), RecordCache::new(DEFAULT_RECORD_CACHE_BYTES));
-        let codes_above_bytes = usize::MAX;
-        Self { precision, index_threads, expansion_search, exact_below, codes_above_bytes, disk_space, record_cache }
+        let IndexConfig { expansion_search, exact_below, codes_above_bytes, part_rows, .. } = IndexConfig::new(1);
+        Self {
+            precision: None,
+            index_threads: crate::runtime::cores() + 1,
+            expansion_search,
+            exact_below,
+            codes_above_bytes,
+            part_rows,
+            memory: Memory::default(),
+            disk_space: DiskSpace::unchecked(),
+            record_cache: RecordCache::new(DEFAULT_RECORD_CACHE_BYTES),
+        }
     }
 }
 
@@ -59,13 +72,14 @@ impl ImagesConfig {
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
-        let Self { index_threads: threads, expansion_search, exact_below, codes_above_bytes, .. } = *self;
+        let Self { index_threads: threads, expansion_search, exact_below, codes_above_bytes, part_rows, .. } = *self;
         Some(IndexConfig {
             quantization: precision,
             threads,
             expansion_search,
             exact_below,
             codes_above_bytes,
+            part_rows,
             ..IndexConfig::new(dimension)
         })
     }
@@ -146,9 +160,18 @@ impl Collection {
         })
     }
 
-    /// Approximate memory of all vector indexes, in bytes.
+    /// Approximate memory of all indexes, with ids and attributes, in bytes.
     pub(super) fn memory_bytes(&self) -> u64 {
-        self.all_vectors().iter().map(|vector| vector.memory_bytes() as u64).sum()
+        let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
+        (vectors + self.attributes.read().memory_bytes()) as u64
+    }
+
+    /// Approximate memory that writing a checkpoint takes besides, in bytes.
+    pub(super) fn checkpoint_bytes(&self) -> usize {
+        /// The copy of one attribute, and the new number of the row.
+        const PER_RECORD: usize = 40;
+        let graphs = self.all_vectors().iter().map(|vector| vector.index.export_bytes()).max();
+        graphs.unwrap_or(0).max(self.attributes.read().len() * PER_RECORD)
     }
 
     /// Removes a record, or an embedding with a late key, from all indexes.
@@ -166,9 +189,11 @@ pub(super) fn dropped(uid: u64) -> StoredCollection {
 
 /// Size of a collection's embeddings and thumbnails.
 pub(super) fn data_bytes(stored: &StoredCollection) -> u64 {
-    let numbers: u64 = stored.vectors.values().map(|vector| vector.image_count * u64::from(vector.dimension)).sum();
-    let region_bytes: u64 = stored.vectors.values().map(|vector| vector.region_bytes).sum();
-    stored.thumbnail_bytes + region_bytes + numbers * size_of::<f32>() as u64
+    let bytes = |vector: &StoredVector| {
+        let unpacked = vector.image_count * u64::from(vector.dimension) * size_of::<f32>() as u64 + vector.region_bytes;
+        if vector.dimension as usize >= MIN_ROUNDED_DIMENSION { unpacked / 2 } else { unpacked }
+    };
+    stored.thumbnail_bytes + stored.vectors.values().map(bytes).sum::<u64>()
 }
 
 /// A collection that is not dropped.

@@ -37,3 +37,4 @@ pub use transfer::slots;
 
 #[cfg(test)]
 mod tests;
+pub(crate) use persist::sixteen_bits;

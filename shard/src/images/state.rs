@@ -152,6 +152,11 @@ impl ImageState {
         self.data().collections.all_live().iter().map(|c| c.memory_bytes()).sum()
     }
 
+    /// Approximate memory of the indexes of one collection, in bytes.
+    pub fn collection_memory_bytes(&self, uid: u64) -> u64 {
+        self.data().collections.live(uid).map_or(0, |collection| collection.memory_bytes())
+    }
+
     /// Most images of a collection that one of its graphs does not have yet.
     pub fn unindexed(&self, uid: u64) -> usize {
         let vectors = self.data().collections.live(uid).map(|c| c.all_vectors()).unwrap_or_default();

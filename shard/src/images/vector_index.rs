@@ -2,6 +2,8 @@
 //! [`super::persist::embeddings`].
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
+use std::sync::OnceLock;
 
 use omma_common::regions;
 use omma_index::attributes::Selection;
@@ -70,8 +72,9 @@ impl VectorIndex {
         options: SearchOptions,
         selected: Option<&Selection>,
     ) -> Result<Vec<Candidate>, IndexError> {
+        let has_late_keys = !self.late.read().records.is_empty();
         let translated =
-            selected.filter(|_| !self.late.read().records.is_empty()).map(|records| Allowed(self, records));
+            selected.filter(|_| has_late_keys).map(|records| Allowed { of: self, records, keys: OnceLock::new() });
         let allowed = translated.as_ref().map(|keys| keys as &dyn AllowList).or(selected.map(|s| s as &dyn AllowList));
         self.index.search_with(query, &SearchOptions { allowed, ..options })
     }
@@ -83,20 +86,39 @@ impl VectorIndex {
 }
 
 /// The keys of the embeddings of some records.
-struct Allowed<'a>(&'a VectorIndex, &'a Selection);
+struct Allowed<'a> {
+    of: &'a VectorIndex,
+    records: &'a Selection,
+    /// Ascending.
+    keys: OnceLock<Vec<u64>>,
+}
+
+impl Allowed<'_> {
+    fn keys(&self, within: RangeInclusive<u64>) -> &[u64] {
+        let keys = self.keys.get_or_init(|| {
+            let mut keys: Vec<_> = self.records.keys().map(|record| self.of.key_of(record)).collect();
+            keys.sort_unstable();
+            keys
+        });
+        &keys[keys.partition_point(|key| key < within.start())..keys.partition_point(|key| key <= within.end())]
+    }
+}
 
 impl AllowList for Allowed<'_> {
     fn contains(&self, key: u64) -> bool {
-        self.1.contains(self.0.record_of(key))
+        self.records.contains(self.of.record_of(key))
     }
 
-    fn len(&self) -> usize {
-        self.1.len()
+    fn count(&self, within: RangeInclusive<u64>, of_keys: usize) -> usize {
+        /// Sorting more keys would take longer than most searches.
+        const MOST_COUNTED: usize = 50_000;
+        match self.records.len() {
+            ..MOST_COUNTED => self.keys(within).len(),
+            _ => (of_keys as f64 * self.records.share()).ceil() as usize,
+        }
     }
 
-    fn for_each(&self, each: &mut dyn FnMut(usize, u64)) {
-        let mut keys: Vec<_> = self.1.keys().map(|record| self.0.key_of(record)).collect();
-        keys.sort_unstable();
-        keys.into_iter().enumerate().for_each(|(position, key)| each(position, key));
+    fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
+        self.keys(within).iter().enumerate().for_each(|(position, key)| each(position, *key));
     }
 }

@@ -23,7 +23,7 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 
 use super::files::ModelFiles;
-use super::free_memory;
+use crate::memory::{Limit, Memory};
 use crate::metadata::MetadataStateMachine;
 use crate::runtime::blocking;
 
@@ -49,6 +49,7 @@ pub(crate) struct Loader {
     /// This node's address, for messages.
     pub(crate) address: String,
     pub(crate) memory_limit_mib: Option<u64>,
+    pub(crate) node_memory: Memory,
     /// The memory of each installed model. It is locked while one is loaded, so that each finds what the others have left.
     pub(crate) memory: Mutex<Vec<Weak<u64>>>,
 }
@@ -84,8 +85,11 @@ impl Loader {
         memory.retain(|bytes| bytes.strong_count() > 0);
         let taken = memory.iter().filter_map(|bytes| bytes.upgrade().map(|bytes| *bytes)).sum();
         let needed = self.encoder.memory_needed(&source)?;
-        let room = free_memory::room(self.memory_limit_mib, taken, |path| std::fs::read_to_string(path).ok());
-        if let Some((free, cause)) = room.filter(|(free, _)| needed > *free) {
+        let share = |mib: u64| (mib.saturating_mul(1 << 20) / 2).saturating_sub(taken);
+        let share =
+            self.memory_limit_mib.map(|mib| Limit { free: share(mib), cause: "half of its --memory-limit-mib" });
+        let tightest = share.into_iter().chain(self.node_memory.tightest()).min();
+        if let Some(Limit { free, cause }) = tightest.filter(|limit| needed > limit.free) {
             let (needed, free, node) = (needed.div_ceil(1 << 20), free >> 20, &self.address);
             let message = format!(
                 "the model {name} needs about {needed} MiB of memory on the node {node}, and {cause} leaves {free} MiB: give \

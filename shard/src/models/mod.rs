@@ -1,11 +1,10 @@
 //! The cluster's models on this node. It loads those that the metadata list, and those that are about to be listed.
 //!
-//! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if `free_memory` allows
+//! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if the free memory allows
 //! it, and an `entry` holds the result.
 
 mod entry;
 mod files;
-mod free_memory;
 mod loader;
 
 use std::collections::{BTreeMap, HashSet};

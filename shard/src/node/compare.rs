@@ -2,7 +2,7 @@
 //! checks whether it differs from most others.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{DigestMark, GetDigestsRequest};
@@ -53,6 +53,10 @@ async fn compare_group(node: &Node, replica: &Replica) {
         // A node that does not answer does not count as different. Other checks report it.
         let Ok(response) = peers::get_digests(&node.dialer, &address, request).await else { continue };
         node.disk_nearly_full.lock().insert(peer, response.disk_nearly_full);
+        match response.memory_nearly_full {
+            true => node.memory_nearly_full.lock().insert(peer, Instant::now()),
+            false => node.memory_nearly_full.lock().remove(&peer),
+        };
         all.push((peer, response.marks));
     }
     // This node's digests are read last, so that they more likely include the newest indexes of the others.

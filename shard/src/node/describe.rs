@@ -92,6 +92,7 @@ impl Node {
                 vector_counts: stored.vectors.iter().map(|(id, vector)| (*id, vector.image_count)).collect(),
                 digest: stored.digest,
                 thumbnail_bytes: stored.thumbnail_bytes,
+                memory_bytes: shard.state.collection_memory_bytes(stored.uid),
             }));
             replicas.push(self.replica_state(&shard.replica.status(), stats));
         }

@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::NodeError;
 
 /// Format of everything in a data folder.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
+/// This format lacks only the embeddings in 16 bits. Such a folder gets the new number, so that older versions refuse it from then on.
+const PREVIOUS_FORMAT: u32 = 4;
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
@@ -58,6 +60,7 @@ fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
     let folder = data_dir.display();
     let problem = match serde_json::from_slice(bytes) {
         Ok(Stored { format: FORMAT, node_id }) if node_id != 0 => return Ok(node_id),
+        Ok(Stored { format: PREVIOUS_FORMAT, node_id }) if node_id != 0 => return write(data_dir, node_id),
         Ok(Stored { format: FORMAT, .. }) => "it has no node id".to_owned(),
         Ok(Stored { format, .. }) => {
             return Err(NodeError::DataFolder(format!(
@@ -72,10 +75,13 @@ fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
     Err(NodeError::DataFolder(format!("{folder}/node.json is damaged ({problem}): {advice}")))
 }
 
-/// Writes a temporary file, syncs it and renames it, so that the file is always complete or missing.
 fn create(data_dir: &Path) -> Result<NodeId, NodeError> {
     // Small enough for a JSON number that every tool reads exactly.
-    let node_id = rand::random_range(1..1u64 << 53);
+    write(data_dir, rand::random_range(1..1u64 << 53))
+}
+
+/// Writes a temporary file, syncs it and renames it, so that the file is always complete or missing.
+fn write(data_dir: &Path, node_id: NodeId) -> Result<NodeId, NodeError> {
     let (temporary, path) = (data_dir.join("node.new"), data_dir.join("node.json"));
     let write = || {
         let mut file = File::create(&temporary)?;
@@ -108,6 +114,15 @@ mod tests {
         std::fs::write(dir.path().join("node.json"), r#"{"format": 2, "node_id": 7}"#).unwrap();
         let error = Identity::open(dir.path()).unwrap_err().to_string();
         assert!(error.contains("have format 2") && error.contains("omma backup"), "{error}");
+    }
+
+    #[test]
+    fn a_folder_of_the_previous_format_is_taken_over() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("node.json");
+        std::fs::write(&file, r#"{"format": 4, "node_id": 7}"#).unwrap();
+        assert_eq!(Identity::open(dir.path()).unwrap().node_id, 7);
+        assert_eq!(std::fs::read_to_string(file).unwrap(), r#"{"format":5,"node_id":7}"#);
     }
 
     #[test]

@@ -160,6 +160,8 @@ pub(crate) struct Node {
     comparisons: Mutex<Comparisons>,
     /// Whether each node last reported a nearly full disk.
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
+    /// The other nodes whose last report was of nearly full memory, and its time.
+    memory_nearly_full: Mutex<BTreeMap<NodeId, Instant>>,
     store: Store,
     preloads: Preloads,
     local_replicas: Arc<LocalReplicas>,
@@ -188,6 +190,7 @@ impl Node {
             node_id: identity.node_id,
             address: config.advertise.clone(),
             memory_limit_mib: config.flags.memory_limit_mib,
+            node_memory: config.images.memory.clone(),
             memory: Mutex::default(),
         });
         Ok(Arc::new(Self {
@@ -209,6 +212,7 @@ impl Node {
             job_comparer: Comparer::start(true).map_err(NodeError::Encoder)?,
             comparisons: Mutex::default(),
             disk_nearly_full: Mutex::default(),
+            memory_nearly_full: Mutex::default(),
             store,
             preloads,
             local_replicas,

@@ -79,6 +79,7 @@ impl HealthSource for Node {
             out.gauge("omma_store_bytes", "Disk space that a store takes.", &[("store", store)], bytes as f64);
         }
         self.config.disk_space.scrape(out);
+        self.config.images.memory.scrape(out);
         let member = self.metadata.current().nodes.iter().any(|node| node.node_id == self.node_id);
         let (id, zone) = (self.node_id.to_string(), &*self.config.flags.zone);
         let labels = [("node", &*id), ("zone", zone), ("device", &*self.encoder.default_model().info().device)];
@@ -147,7 +148,11 @@ fn images(out: &mut Scrape, group: &str, state: &ImageState) {
     let help = "Images that wait for a graph and are searched exactly.";
     gauge("omma_index_unindexed_images", help, stats.unindexed as f64);
     gauge("omma_index_tombstones", "Removed images that are still in graphs.", stats.tombstones as f64);
-    gauge("omma_index_memory_bytes", "Memory of graphs and unindexed images.", state.index_memory_bytes() as f64);
+    gauge(
+        "omma_index_memory_bytes",
+        "Memory of embeddings, graphs, ids and attributes.",
+        state.index_memory_bytes() as f64,
+    );
     gauge("omma_checkpoint_unsaved_images", "Images in graphs that no checkpoint covers.", stats.unsaved as f64);
     if let Some(age) = stats.checkpoint_age {
         let help = "Time since this process last wrote a checkpoint; absent before the first.";

@@ -67,6 +67,11 @@ impl Node {
         nodes.iter().copied().filter(|node| *node != self.node_id && reported.get(node) == Some(&true)).collect()
     }
 
+    /// Whether another node has lately reported that its memory is nearly full. One that has stopped must not hold up writes.
+    pub(crate) fn has_reported_full_memory(&self, node: NodeId) -> bool {
+        self.memory_nearly_full.lock().get(&node).is_some_and(|at| at.elapsed() < Duration::from_secs(15))
+    }
+
     /// Returns the error that must end this process: only a new one can open failed stores again, and a failed replica still
     /// counts as a member of its group.
     pub(crate) async fn wait_for_failure(&self) -> NodeError {

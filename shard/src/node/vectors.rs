@@ -39,9 +39,10 @@ pub(super) async fn remove_dropped(node: &Node) {
 pub(super) async fn put(
     shard: &LocalReplica,
     entry: &CollectionEntry,
-    records: Vec<PutRecord>,
+    mut records: Vec<PutRecord>,
 ) -> Result<(Vec<i32>, u64), ApiError> {
     let collection = entry.collection.clone().unwrap_or_default();
+    records.iter_mut().for_each(|record| crate::images::sixteen_bits::round(record, &collection.vectors));
     let vectors = Some(vector_set(&collection.vectors, entry.last_vector_id));
     let put = PutRecords { vectors, records, quantization: collection.quantization, ..PutRecords::default() };
     let (outcome, index) =

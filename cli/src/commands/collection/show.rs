@@ -1,5 +1,6 @@
 //! Describes collections and their vectors.
 
+use indicatif::DecimalBytes;
 use omma_client::Omma;
 use omma_client::proto::{Collection, NamedVector};
 
@@ -30,12 +31,12 @@ pub(in crate::commands) fn table(collections: &[Collection]) -> String {
 
 fn rows(collections: &[Collection], is_named: bool) -> String {
     let is_counted = collections.iter().any(|collection| collection.image_count.is_some());
-    let columns = ["collection", "vector", "model", "state", ">dimension", "vector space", ">images"];
-    let shown = usize::from(!is_named)..columns.len() - usize::from(!is_counted);
+    let columns = ["collection", "vector", "model", "state", ">dimension", "vector space", ">images", ">memory"];
+    let shown = usize::from(!is_named)..columns.len() - 2 * usize::from(!is_counted);
     let mut table = Table::new(&columns[shown.clone()]);
     for collection in collections {
-        // Only the first row of a collection names it.
-        let mut name = collection.name.clone();
+        // Only the first row of a collection names it, and has the memory of all.
+        let (mut name, mut memory) = (collection.name.clone(), collection.memory_bytes);
         for vector in &collection.vectors {
             let space = vector.vector_space.clone().unwrap_or_default();
             let cells = [
@@ -46,6 +47,7 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
                 space.dimension.to_string(),
                 space.id,
                 vector.image_count.map(thousands).unwrap_or_default(),
+                memory.take().map(|bytes| DecimalBytes(bytes).to_string()).unwrap_or_default(),
             ];
             table.row(cells[shown.clone()].to_vec());
         }

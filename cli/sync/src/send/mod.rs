@@ -175,8 +175,7 @@ async fn pass(feed: &feed::Feed<'_>, inputs: Inputs) -> Result<(), ClientError> 
         return Ok(());
     }
     let (sender, receiver) = mpsc::channel(QUEUE);
-    let options =
-        IngestOptions { answer_timeout: SERVER_TIMEOUT, retry_on_full_disk: false, ..IngestOptions::default() };
+    let options = IngestOptions { answer_timeout: SERVER_TIMEOUT, retry_when_full: false, ..IngestOptions::default() };
     let mut outcomes = feed.omma.ingest(feed.collection, ReceiverStream::new(receiver), options);
     let collecting = async {
         while let Some(outcome) = outcomes.next().await {

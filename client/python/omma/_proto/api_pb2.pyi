@@ -439,7 +439,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[CopyKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector", "keep_places")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector", "keep_places", "memory_bytes")
     NAME_FIELD_NUMBER: _ClassVar[int]
     UID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -454,6 +454,7 @@ class Collection(_message.Message):
     VECTORS_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_VECTOR_FIELD_NUMBER: _ClassVar[int]
     KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -468,7 +469,8 @@ class Collection(_message.Message):
     vectors: _containers.RepeatedCompositeFieldContainer[NamedVector]
     default_vector: str
     keep_places: bool
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ...) -> None: ...
+    memory_bytes: int
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ..., memory_bytes: _Optional[int] = ...) -> None: ...
 
 class NamedVector(_message.Message):
     __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count", "regions")

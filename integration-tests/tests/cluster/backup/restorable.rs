@@ -110,7 +110,7 @@ fn every_setting_is_tried(contents: &BTreeMap<String, Content>) -> Result<()> {
     let descriptor = pool.get_message_by_name("omma.v1.Collection").context("no such message")?;
     let mut all = DynamicMessage::new(descriptor.clone());
     contents.values().try_for_each(|content| all.transcode_from(&content.settings))?;
-    let no_settings = ["name", "uid", "create_time", "image_count", "digest", "thumbnail_bytes"];
+    let no_settings = ["name", "uid", "create_time", "image_count", "digest", "thumbnail_bytes", "memory_bytes"];
     for field in descriptor.fields().filter(|field| !no_settings.contains(&field.name())) {
         ensure!(all.has_field(&field), "no collection has the setting {}: add it to `arbitrary`", field.name());
     }
@@ -121,7 +121,7 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
     let mut settings = omma.get_collection(name).await?;
     (settings.name, settings.uid, settings.create_time) = Default::default();
     // These include expired images until they are deleted.
-    (settings.image_count, settings.digest, settings.thumbnail_bytes) = Default::default();
+    (settings.image_count, settings.digest, settings.thumbnail_bytes, settings.memory_bytes) = Default::default();
     settings.vectors.iter_mut().for_each(|vector| vector.image_count = None);
     let options = ListOptions { include_embedding: true, include_thumbnail: true, ..ListOptions::default() };
     let mut images = Vec::new();

@@ -12,12 +12,22 @@ pub fn attributes(bytes: &[u8]) {
     let Ok(mut index) = AttributeIndex::restore(bytes) else { return };
     index.remove(4096);
     let index = RwLock::new(index);
-    let first = export(&index, u64::MAX);
+    let first = exported(&index, u64::MAX);
     let again = AttributeIndex::restore(&first[..]).unwrap_or_else(|e| panic!("{e}"));
-    assert!(export(&RwLock::new(again), u64::MAX).len() == first.len(), "another length");
+    assert!(exported(&RwLock::new(again), u64::MAX).len() == first.len(), "another length");
     let mut index = index.into_inner();
     if let Some(next) = index.last_key().map_or(Some(1), |last| last.checked_add(1)) {
         index.insert(next, &Default::default());
         index.remove(next);
     }
+}
+
+/// What [`export`] writes.
+///
+/// # Panics
+/// If the index is compacted meanwhile.
+pub fn exported(index: &RwLock<AttributeIndex>, watermark: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    export(index, watermark, &mut bytes).unwrap_or_else(|e| panic!("{e}"));
+    bytes
 }

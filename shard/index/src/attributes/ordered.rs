@@ -45,7 +45,13 @@ impl<T: Ord + Copy> Ordered<T> {
         }
     }
 
-    fn merge(&mut self) {
+    /// Adds values in any order. [`Ordered::merge`] must follow.
+    pub(super) fn append(&mut self, entries: impl Iterator<Item = (T, u32)>) {
+        self.old.extend(entries);
+    }
+
+    /// Sorts all values into the long list.
+    pub(super) fn merge(&mut self) {
         self.old.append(&mut self.recent);
         // The standard sort detects two sorted runs and merges them.
         self.old.sort();
@@ -103,13 +109,6 @@ impl<T: Ord + Copy> Ordered<T> {
         }
     }
 
-    /// All values with their rows, sorted.
-    pub(super) fn entries(&self) -> Vec<(T, u32)> {
-        let mut all = Self { old: self.old.clone(), recent: self.recent.clone(), ..Self::default() };
-        all.merge();
-        all.old
-    }
-
     /// As [`super::posting::renumbered`].
     pub(super) fn renumber(&mut self, new_rows: &[Option<u32>]) {
         for entries in [&mut self.old, &mut self.recent] {
@@ -126,14 +125,6 @@ impl<T: Ord + Copy> Ordered<T> {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        (self.old.capacity() + self.recent.capacity()) * size_of::<(T, u32)>()
-    }
-}
-
-impl<T: Ord + Copy> FromIterator<(T, u32)> for Ordered<T> {
-    fn from_iter<I: IntoIterator<Item = (T, u32)>>(entries: I) -> Self {
-        let mut all = Self { old: entries.into_iter().collect(), ..Self::default() };
-        all.old.sort();
-        all
+        (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>()
     }
 }

@@ -1,5 +1,7 @@
 //! The result of a filter.
 
+use std::ops::{Range, RangeInclusive};
+
 use roaring::RoaringBitmap;
 
 use super::keys::Keys;
@@ -13,6 +15,25 @@ pub struct Selection {
 }
 
 impl Selection {
+    /// Number of records.
+    pub fn len(&self) -> usize {
+        self.rows.len() as usize
+    }
+
+    /// Whether it has no record.
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    /// Its share of all records, 0 to 1. Removed records may still count among these.
+    pub fn share(&self) -> f64 {
+        self.len() as f64 / self.keys.len().max(1) as f64
+    }
+
+    fn rows_of(&self, keys: RangeInclusive<u64>) -> Range<u32> {
+        keys.start().checked_sub(1).map_or(0, |before| self.keys.rows_until(before))..self.keys.rows_until(*keys.end())
+    }
+
     /// The records' keys, ascending.
     pub fn keys(&self) -> impl Iterator<Item = u64> {
         self.rows.iter().map(|row| self.keys.key(row))
@@ -29,11 +50,11 @@ impl AllowList for Selection {
         self.keys.row_of(key).is_some_and(|row| self.rows.contains(row))
     }
 
-    fn len(&self) -> usize {
-        self.rows.len() as usize
+    fn count(&self, within: RangeInclusive<u64>, _: usize) -> usize {
+        self.rows.range_cardinality(self.rows_of(within)) as usize
     }
 
-    fn for_each(&self, each: &mut dyn FnMut(usize, u64)) {
-        self.rows.iter().for_each(|row| each(row as usize, self.keys.key(row)));
+    fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
+        self.rows.range(self.rows_of(within)).for_each(|row| each(row as usize, self.keys.key(row)));
     }
 }

@@ -1,4 +1,7 @@
-//! Serialises the index for a checkpoint.
+//! Serialises the index for a checkpoint, in pieces: a sequence of [`StoredAttributes`], each after its length (u32, little-endian).
+//! Each piece adds to those before it: first the keys and ids, then the attributes. The last one is empty.
+
+use std::io::{Read, Write};
 
 use bytes::Bytes;
 use omma_proto::internal::v1::stored_posting::Rows;
@@ -10,12 +13,12 @@ use roaring::RoaringBitmap;
 use super::AttributeIndex;
 use super::bounds::Float;
 use super::field::Field;
-use super::ids::Ids;
-use super::keys::Keys;
-use super::posting::{Posting, renumbered};
+use super::posting::Posting;
 
-/// Format 1 had neither ids nor the order of insertion. Such an index is rebuilt from the records.
-const FORMAT: u32 = 2;
+/// Earlier formats had a single piece. Such an index is rebuilt from the records.
+const FORMAT: u32 = 3;
+/// Most rows or values in a piece.
+const PIECE: usize = if cfg!(test) { 50 } else { 1 << 16 };
 
 /// The bytes are not a valid index.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,91 +30,94 @@ fn damaged(why: impl std::fmt::Display) -> StoredError {
 }
 
 /// Serialises the records with keys up to `watermark`, for [`AttributeIndex::restore`]. Without a checksum. Searches and writes wait at
-/// most for the copy of one attribute.
-pub fn export(index: &RwLock<AttributeIndex>, watermark: u64) -> Vec<u8> {
-    loop {
-        // Rows are renumbered rarely, so this hardly ever repeats.
-        if let Some(stored) = read_all(index, watermark) {
-            return stored.encode_to_vec();
+/// most for the copy of one attribute. Fails if [`compact()`](super::compact()) renumbers the rows meanwhile.
+pub fn export(index: &RwLock<AttributeIndex>, watermark: u64, out: &mut dyn Write) -> std::io::Result<()> {
+    let (numbering, keys, mut living, names) = {
+        let index = index.read();
+        (index.numbering, index.keys.clone(), index.living.clone(), Vec::from_iter(index.fields.keys().cloned()))
+    };
+    living.remove_range(keys.rows_until(watermark)..);
+    let unchanged = || {
+        let index = Some(index.read()).filter(|index| index.numbering == numbering);
+        index.ok_or_else(|| std::io::Error::other("the attribute index was compacted during its export"))
+    };
+    let mut write = |piece: StoredAttributes| {
+        let bytes = StoredAttributes { format: FORMAT, ..piece }.encode_to_vec();
+        out.write_all(&[&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat())
+    };
+    let (mut rows, mut last) = (living.iter().peekable(), 0);
+    while rows.peek().is_some() {
+        let (index, mut piece, mut ids) = (unchanged()?, StoredAttributes::default(), Vec::new());
+        for row in rows.by_ref().take(PIECE) {
+            piece.key_steps.push(keys.key(row) - std::mem::replace(&mut last, keys.key(row)));
+            piece.id_lengths.push(index.ids.get(row).len() as u32);
+            ids.extend(index.ids.get(row));
         }
+        drop(index);
+        write(StoredAttributes { ids: ids.into(), ..piece })?;
     }
-}
-
-/// `None` if rows were renumbered meanwhile.
-fn read_all(index: &RwLock<AttributeIndex>, watermark: u64) -> Option<StoredAttributes> {
-    let (numbering, names, key_steps, new_rows) = {
-        let index = index.read();
-        let rows: Vec<u32> = index.living.iter().take_while(|row| index.keys.key(*row) <= watermark).collect();
-        let mut new_rows = vec![None; index.keys.len()];
-        (0..).zip(&rows).for_each(|(new, old)| new_rows[*old as usize] = Some(new));
-        let mut last = 0;
-        let step = |row: u32| {
-            let key = index.keys.key(row);
-            key - std::mem::replace(&mut last, key)
-        };
-        let key_steps = rows.into_iter().map(step).collect();
-        (index.numbering, index.fields.keys().cloned().collect::<Vec<_>>(), key_steps, new_rows)
-    };
-    let (ids, id_lengths) = {
-        let index = index.read();
-        if index.numbering != numbering {
-            return None;
-        }
-        let ids = (0..).zip(&new_rows).filter(|(_, new)| new.is_some()).map(|(row, _)| index.ids.get(row));
-        let lengths = ids.clone().map(|id| id.len() as u32).collect();
-        (ids.flatten().copied().collect::<Vec<u8>>().into(), lengths)
-    };
-    let mut fields = Vec::with_capacity(names.len());
+    let mut new_rows = vec![None; keys.len()];
+    (0..).zip(&living).for_each(|(new, old)| new_rows[old as usize] = Some(new));
     for name in names {
-        let field = {
-            let index = index.read();
-            if index.numbering != numbering {
-                return None;
-            }
-            index.fields.get(&name).cloned()
-        };
-        fields.extend(field.and_then(|field| write_field(&name, &field, &new_rows)));
+        let Some(mut field) = unchanged()?.fields.get(&name).cloned() else { continue };
+        if field.renumber(&new_rows) {
+            let named = |piece| StoredAttributes {
+                fields: vec![StoredField { name: name.clone(), ..piece }],
+                ..Default::default()
+            };
+            pieces(&field).map(named).try_for_each(&mut write)?;
+        }
     }
-    Some(StoredAttributes { format: FORMAT, key_steps, fields, ids, id_lengths })
+    write(StoredAttributes::default())
 }
 
 impl AttributeIndex {
-    /// Restores what [`export`] returned.
-    pub fn restore(mut export: impl std::io::Read) -> Result<Self, StoredError> {
-        let mut bytes = Vec::new();
-        export.read_to_end(&mut bytes).map_err(damaged)?;
-        let stored = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
-        if stored.format != FORMAT {
-            return Err(damaged(format!("it has format {}; this version reads format {FORMAT}", stored.format)));
+    /// Restores what [`export`] wrote.
+    pub fn restore(mut export: impl Read) -> Result<Self, StoredError> {
+        let mut index = Self::default();
+        loop {
+            let piece = read_piece(&mut export)?;
+            if piece.key_steps.is_empty() && piece.fields.is_empty() {
+                index.living.insert_range(0..index.keys.len() as u32);
+                for field in index.fields.values_mut() {
+                    field.integers.merge();
+                    field.floats.merge();
+                    field.times.merge();
+                }
+                return Ok(index);
+            }
+            index.read_rows(&piece)?;
+            for stored in piece.fields {
+                read_field(index.fields.entry(stored.name.clone()).or_default(), stored, index.keys.len() as u32)?;
+            }
         }
-        let mut keys = Keys::default();
-        for step in stored.key_steps {
-            let key = keys.last().unwrap_or(0).checked_add(step).filter(|_| step > 0);
-            keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
+    }
+
+    fn read_rows(&mut self, piece: &StoredAttributes) -> Result<(), StoredError> {
+        for step in &piece.key_steps {
+            let key = self.keys.last().unwrap_or(0).checked_add(*step).filter(|_| *step > 0);
+            self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
         }
-        let rows = keys.len() as u32;
-        let ids = read_ids(&stored.ids, &stored.id_lengths, keys.len())?;
-        let mut index = Self { living: (0..rows).collect(), keys, ids, ..Self::default() };
-        for field in stored.fields {
-            let (name, field) = read_field(field, rows)?;
-            index.fields.insert(name, field);
+        let mut text = &piece.ids[..];
+        for length in &piece.id_lengths {
+            self.ids.push(text.split_off(..*length as usize).ok_or_else(|| damaged("an id is truncated"))?);
         }
-        Ok(index)
+        let agree = self.ids.len() == self.keys.len() && text.is_empty();
+        if agree { Ok(()) } else { Err(damaged("there are more ids than keys, or fewer")) }
     }
 }
 
-fn read_ids(mut text: &[u8], lengths: &[u32], rows: usize) -> Result<Ids, StoredError> {
-    let mut ids = Ids::default();
-    for length in lengths {
-        let (id, rest) = text.split_at_checked(*length as usize).ok_or_else(|| damaged("an id is truncated"))?;
-        ids.push(id);
-        text = rest;
+fn read_piece(export: &mut impl Read) -> Result<StoredAttributes, StoredError> {
+    let (mut length, mut bytes) = ([0; 4], Vec::new());
+    export.read_exact(&mut length).map_err(damaged)?;
+    let length = u32::from_le_bytes(length) as usize;
+    export.take(length as u64).read_to_end(&mut bytes).map_err(damaged)?;
+    let piece = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
+    if (bytes.len(), piece.format) == (length, FORMAT) {
+        Ok(piece)
+    } else {
+        Err(damaged("a piece is truncated, or of another format"))
     }
-    if ids.len() == rows && text.is_empty() { Ok(ids) } else { Err(damaged("there are more ids than keys, or fewer")) }
-}
-
-fn write_rows(rows: &Posting, new_rows: &[Option<u32>]) -> Bytes {
-    write_bitmap(&renumbered(&rows.to_rows(), new_rows))
 }
 
 fn write_bitmap(rows: &RoaringBitmap) -> Bytes {
@@ -121,47 +127,29 @@ fn write_bitmap(rows: &RoaringBitmap) -> Bytes {
     bytes.into()
 }
 
-/// `None` if no exported row has the attribute.
-fn write_field(name: &str, field: &Field, new_rows: &[Option<u32>]) -> Option<StoredField> {
-    let present = renumbered(&field.present(), new_rows);
-    if present.is_empty() {
-        return None;
-    }
-    let strings = field.strings.iter().filter_map(|(digest, rows)| {
-        let rows = renumbered(&rows.to_rows(), new_rows);
-        let rows = match (rows.len(), rows.min()) {
-            (0, _) => return None,
-            (1, Some(row)) => Rows::Row(row),
-            _ => Rows::Bitmap(write_bitmap(&rows)),
-        };
-        Some(StoredPosting { digest: digest.to_vec().into(), rows: Some(rows) })
+/// The values of an attribute in pieces, without its name. The first one has its sets of rows.
+fn pieces(field: &Field) -> impl Iterator<Item = StoredField> {
+    let [present, falses, trues] =
+        [&field.present, &field.falses, &field.trues].map(|rows| write_bitmap(&rows.to_rows()));
+    let mut strings = field.strings.iter().map(|(digest, rows)| {
+        let rows =
+            if let Posting::One(row) = rows { Rows::Row(*row) } else { Rows::Bitmap(write_bitmap(&rows.to_rows())) };
+        StoredPosting { digest: digest.to_vec().into(), rows: Some(rows) }
     });
-    let mut stored = StoredField {
-        name: name.to_owned(),
-        present: write_bitmap(&present),
-        falses: write_rows(&field.falses, new_rows),
-        trues: write_rows(&field.trues, new_rows),
-        strings: strings.collect(),
-        ..StoredField::default()
-    };
-    let new = |row: u32| new_rows.get(row as usize).copied().flatten();
-    for (value, row) in field.integers.entries().into_iter().filter_map(|(v, row)| Some((v, new(row)?))) {
-        stored.integers.push(value);
-        stored.integer_rows.push(row);
-    }
-    for (value, row) in field.floats.entries().into_iter().filter_map(|(v, row)| Some((v, new(row)?))) {
-        stored.floats.push(value.0);
-        stored.float_rows.push(row);
-    }
-    for ((seconds, nanos), row) in field.times.entries().into_iter().filter_map(|(v, row)| Some((v, new(row)?))) {
-        stored.seconds.push(seconds);
-        stored.nanos.push(nanos as u32);
-        stored.time_rows.push(row);
-    }
-    Some(stored)
+    let (mut integers, mut floats, mut times) = (field.integers.all(), field.floats.all(), field.times.all());
+    let values = std::iter::from_fn(move || {
+        let mut piece = StoredField { strings: strings.by_ref().take(PIECE).collect(), ..StoredField::default() };
+        (piece.integers, piece.integer_rows) = integers.by_ref().take(PIECE).unzip();
+        (piece.floats, piece.float_rows) = floats.by_ref().take(PIECE).map(|(value, row)| (value.0, row)).unzip();
+        let times = times.by_ref().take(PIECE).map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
+        (piece.seconds, piece.nanos, piece.time_rows) = times.collect();
+        (piece != StoredField::default()).then_some(piece)
+    });
+    std::iter::once(StoredField { present, falses, trues, ..StoredField::default() }).chain(values)
 }
 
-fn read_field(stored: StoredField, rows: u32) -> Result<(String, Field), StoredError> {
+/// Adds a piece to `field`, whose sorted lists must then be merged.
+fn read_field(field: &mut Field, stored: StoredField, rows: u32) -> Result<(), StoredError> {
     let bitmap = |bytes: &Bytes| -> Result<Posting, StoredError> {
         let found = RoaringBitmap::deserialize_from(&bytes[..]).map_err(damaged)?;
         if found.max().is_some_and(|row| row >= rows) {
@@ -176,16 +164,14 @@ fn read_field(stored: StoredField, rows: u32) -> Result<(String, Field), StoredE
     if !lengths_agree || ![&stored.integer_rows, &stored.float_rows, &stored.time_rows].iter().all(|r| known(r)) {
         return Err(damaged("values and rows do not agree"));
     }
-    let mut field = Field {
-        present: bitmap(&stored.present)?,
-        falses: bitmap(&stored.falses)?,
-        trues: bitmap(&stored.trues)?,
-        integers: stored.integers.into_iter().zip(stored.integer_rows).collect(),
-        floats: stored.floats.into_iter().map(Float).zip(stored.float_rows).collect(),
-        ..Field::default()
-    };
+    if !stored.present.is_empty() {
+        (field.present, field.falses, field.trues) =
+            (bitmap(&stored.present)?, bitmap(&stored.falses)?, bitmap(&stored.trues)?);
+    }
+    field.integers.append(stored.integers.into_iter().zip(stored.integer_rows));
+    field.floats.append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
     let times = stored.seconds.into_iter().zip(stored.nanos.into_iter().map(|nanos| nanos as i32));
-    field.times = times.zip(stored.time_rows).collect();
+    field.times.append(times.zip(stored.time_rows));
     for posting in stored.strings {
         let digest = posting.digest[..].try_into().map_err(|_| damaged("a string's digest is truncated"))?;
         let rows = match posting.rows {
@@ -195,5 +181,5 @@ fn read_field(stored: StoredField, rows: u32) -> Result<(String, Field), StoredE
         };
         field.strings.insert(digest, rows);
     }
-    Ok((stored.name, field))
+    Ok(())
 }

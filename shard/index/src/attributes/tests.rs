@@ -68,7 +68,7 @@ proptest! {
                     index = compacted.into_inner();
                 }
                 _ => {
-                    let bytes = export(&RwLock::new(std::mem::take(&mut index)), u64::MAX);
+                    let bytes = fuzzing::exported(&RwLock::new(std::mem::take(&mut index)), u64::MAX);
                     let gone: BTreeSet<u64> = records.keys().copied().filter(|_| rng.random_bool(0.1)).collect();
                     records.retain(|key, _| !gone.contains(key));
                     index = AttributeIndex::restore(&bytes[..]).unwrap();
@@ -173,7 +173,7 @@ fn a_compaction_keeps_concurrent_changes() {
 fn an_export_has_the_records_up_to_the_watermark() {
     let index = RwLock::new(numbered(100));
     index.write().remove(7);
-    let mut back = AttributeIndex::restore(&export(&index, 50)[..]).unwrap();
+    let mut back = AttributeIndex::restore(&fuzzing::exported(&index, 50)[..]).unwrap();
     back.remove(9);
     assert_eq!(selected(&back, &Filter::default()), (1..=50).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>());
     assert_eq!(selected(&back, &below(10)), [1, 2, 3, 4, 5, 6, 8]);
@@ -184,7 +184,7 @@ proptest! {
     /// The store has checksums. Damage that they miss is an error, or harmless.
     #[test]
     fn damaged_bytes_never_panic(at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
-        let mut bytes = export(&RwLock::new(numbered(300)), u64::MAX);
+        let mut bytes = fuzzing::exported(&RwLock::new(numbered(300)), u64::MAX);
         let at = at.index(bytes.len());
         bytes[at] = byte;
         if let Ok(index) = AttributeIndex::restore(&bytes[..]) {
@@ -195,7 +195,7 @@ proptest! {
 }
 
 #[test]
-fn an_index_without_ids_is_refused() {
+fn an_index_of_an_earlier_format_is_refused() {
     use omma_proto::internal::v1::StoredAttributes;
     use prost::Message;
     let stored = StoredAttributes { format: 1, key_steps: vec![4096, 1], ..StoredAttributes::default() };

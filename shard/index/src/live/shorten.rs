@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::LiveIndex;
-use crate::IndexError;
-use crate::codes::Quantiser;
-use crate::rows::{Rows, View};
+use super::{LiveIndex, rows_of};
+use crate::codes::{Quantiser, code_bytes};
+use crate::part::Part;
+use crate::rows::Rows;
 
 /// The fewest and the most rows whose mean becomes the centre of the codes. A poor centre doubles their errors.
 const MIN_ROWS: usize = 128;
@@ -19,40 +19,46 @@ pub(super) fn search_size(k: usize, ef: usize) -> (usize, usize) {
 impl LiveIndex {
     /// Whether it keeps codes, whose scores are only estimates.
     pub fn has_codes(&self) -> bool {
-        self.current().rows.view().quantiser().is_some()
+        self.parts()[0].rows.view().quantiser().is_some()
     }
 
     /// Changes over to codes if that is due, which takes seconds. [`LiveIndex::link`] calls this, and so must a caller that
     /// inserts much without it.
-    pub fn shorten_if_large(&self) -> Result<(), IndexError> {
+    pub fn shorten_if_large(&self) {
         // During a rebuild it has to wait.
-        let Some(_successor) = self.successor.try_lock() else { return Ok(()) };
-        let old = self.current();
-        let view = old.rows.view();
-        if view.quantiser().is_some()
-            || view.len() < MIN_ROWS
-            || view.len() * view.layout.row_bytes() <= self.config.codes_above_bytes
-        {
-            return Ok(());
+        let Some(_successor) = self.successor.try_lock() else { return };
+        let (old, layout) = (self.parts(), self.config.layout());
+        let saved = layout.row_bytes().saturating_sub(layout.of_codes(code_bytes(layout.dimension)).row_bytes());
+        let rows = rows_of(&old);
+        if rows < MIN_ROWS || rows * saved < self.config.codes_above_bytes || self.has_codes() {
+            return;
         }
-        let rows = Rows::of_codes(view.layout, Quantiser::new(centre(&view)));
-        let copy = |from: usize, view: &View| {
-            (from..view.len()).for_each(|row| _ = rows.push(view.key(row), &view.embedding(row)))
+        let no_rows = Rows::of_codes(layout, Arc::new(Quantiser::new(centre(&old, layout.dimension))));
+        let mut new: Vec<Rows> = Vec::new();
+        let mut catch_up = |old: &[Arc<Part>]| {
+            new.resize_with(old.len(), || no_rows.emptied());
+            for (view, new) in old.iter().map(|part| part.rows.view()).zip(&new) {
+                (new.len()..view.len()).for_each(|row| _ = new.push(view.key(row), &view.embedding(row)));
+            }
         };
-        copy(0, &view);
-        let (_worker, mut generation) = (self.worker.lock(), self.generation.write());
+        catch_up(&old);
+        catch_up(&self.parts());
+        let (_worker, mut parts) = (self.worker.lock(), self.parts.write());
         // The write lock keeps inserts and removals out.
-        copy(view.len(), &old.rows.view());
-        *generation = Arc::new(old.hand_on(rows)?);
-        tracing::info!(rows = view.len(), "an index has become large, and keeps short codes from now on");
-        Ok(())
+        catch_up(&parts);
+        *parts = Arc::new(parts.iter().zip(new).map(|(old, rows)| Arc::new(old.hand_on(rows))).collect());
+        tracing::info!(rows, "an index has become large, and keeps short codes from now on");
     }
 }
 
 /// The mean of some of the embeddings.
-fn centre(view: &View) -> Vec<f32> {
-    let sample = (0..view.len()).step_by(view.len().div_ceil(SAMPLE));
-    let (mut mean, count) = (vec![0.0; view.layout.dimension], sample.len() as f32);
-    sample.for_each(|row| mean.iter_mut().zip(view.embedding(row)).for_each(|(mean, own)| *mean += own / count));
-    mean
+fn centre(parts: &[Arc<Part>], dimension: usize) -> Vec<f32> {
+    let (step, mut sum, mut count) = (rows_of(parts).div_ceil(SAMPLE), vec![0.0; dimension], 0.0);
+    for view in parts.iter().map(|part| part.rows.view()) {
+        for row in (0..view.len()).step_by(step) {
+            sum.iter_mut().zip(view.embedding(row)).for_each(|(sum, own)| *sum += own);
+            count += 1.0;
+        }
+    }
+    sum.into_iter().map(|sum| sum / count).collect()
 }

@@ -122,7 +122,7 @@ fn a_checkpoint_restores_the_whole_graph() {
     index.link(1000).unwrap();
     index.verify(1000).unwrap();
     (301..320).for_each(|i| index.insert(key(i), &vectors[i - 301]));
-    index.current().graph.add_extra([(76, 77), (78, 78)]);
+    index.parts()[0].graph.add_extra([(76, 77), (78, 78)]);
     index.remove(key(7));
     let export = index.exported();
     assert_eq!((export.watermark, export.count), (copy, 301));
@@ -151,8 +151,8 @@ fn a_checkpoint_restores_the_whole_graph() {
 fn unreachable_vectors_get_new_links() {
     let (index, vectors) = filled(600);
     index.link(1000).unwrap();
-    let (generation, lost) = (index.current(), 123);
-    let view = generation.rows.view();
+    let (part, lost) = (index.parts()[0].clone(), 123);
+    let view = part.rows.view();
     for row in 0..600 {
         let links: Vec<u32> = view.links(row).iter().map(|link| link.load(Ordering::Relaxed)).collect();
         let others = links.into_iter().filter_map(|link| link.checked_sub(1)).filter(|row| *row != lost as u32);
@@ -185,8 +185,8 @@ fn the_number_of_unindexed_vectors_needs_no_lock_of_the_graph() {
     (1..1_000).for_each(|i| index.insert(key(i), &vectors[0]));
     index.link(900).unwrap();
     let (index, (sender, answer)) = (Arc::new(index), std::sync::mpsc::channel());
-    let (asked, generation) = (index.clone(), index.current());
-    let _locks = (index.worker.lock(), generation.graph.copies.write());
+    let (asked, part) = (index.clone(), index.parts()[0].clone());
+    let _locks = (index.worker.lock(), part.graph.copies.write());
     std::thread::spawn(move || sender.send(asked.unindexed()));
     assert_eq!(answer.recv_timeout(std::time::Duration::from_secs(30)), Ok(100));
 }

@@ -1,10 +1,15 @@
 //! Finds the rows of keys.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use super::View;
 
 impl View {
+    /// From the first key to the last one; `None` if there are no rows.
+    pub(crate) fn keys(&self) -> Option<RangeInclusive<u64>> {
+        self.len.checked_sub(1).map(|last| self.key(0)..=self.key(last))
+    }
+
     /// The rows of a key.
     pub(crate) fn find(&self, key: u64) -> Range<usize> {
         self.find_from(&mut 0, key)

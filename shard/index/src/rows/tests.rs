@@ -42,7 +42,7 @@ proptest! {
             }
         }
         let mut next = view.len() / 3;
-        for (number, row) in view.parts(next..usize::MAX).flatten() {
+        for (number, row) in view.runs(next..usize::MAX).flatten() {
             let same = view.row(number);
             prop_assert_eq!((number, row.high, row.low, row.scales), (next, same.high, same.low, same.scales));
             next += 1;

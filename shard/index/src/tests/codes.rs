@@ -12,7 +12,7 @@ const DIMENSION: usize = 200;
 fn nothing_is_lost_by_the_change_to_codes_or_after_it() {
     let mut vectors = overlapping(&mut SmallRng::seed_from_u64(49), 6_050, DIMENSION, 30);
     let queries = vectors.split_off(6_000);
-    let config = IndexConfig { codes_above_bytes: 1 << 20, ..IndexConfig::new(DIMENSION) };
+    let config = IndexConfig { codes_above_bytes: 1_900 * 344, part_rows: 1_500, ..IndexConfig::new(DIMENSION) };
     let mut index = LiveIndex::new(config.clone()).unwrap();
     let has = |index: &LiveIndex, i: usize| index.search(&vectors[i], 1).unwrap().iter().any(|hit| hit.key == key(i));
     for (i, vector) in vectors.iter().enumerate() {
@@ -25,7 +25,7 @@ fn nothing_is_lost_by_the_change_to_codes_or_after_it() {
         }
     }
     while index.link(1_000).unwrap() > 0 {}
-    assert!(index.memory_bytes() < 450 * vectors.len());
+    assert!(index.memory_bytes() < 300 * vectors.len());
     let before: Vec<_> = queries.iter().map(|query| index.search(query, 10).unwrap()).collect();
     index = LiveIndex::restore(config, &index.exported().bytes[..]).unwrap();
     (249..6_000).step_by(500).for_each(|i| index.remove(key(i)));

@@ -44,7 +44,7 @@ fn cost_and_recall() {
             .collect()
     };
     let of_all = best(1);
-    index.shorten_if_large().unwrap();
+    index.shorten_if_large();
     row("nothing in the graph", &index, &of_all, &queries[..20], 1.0, None);
     std::thread::sleep(Duration::from_secs(1));
     let begun = cpu_time();

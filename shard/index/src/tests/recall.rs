@@ -150,12 +150,12 @@ impl AllowList for Allowed {
     fn contains(&self, key: u64) -> bool {
         self.0.contains(&key)
     }
-    fn len(&self) -> usize {
-        self.0.len()
+    fn count(&self, within: std::ops::RangeInclusive<u64>, _: usize) -> usize {
+        self.0.range(within).count()
     }
-    fn for_each(&self, each: &mut dyn FnMut(usize, u64)) {
+    fn for_each(&self, within: std::ops::RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
         // The positions need not be those of the index.
-        self.0.iter().enumerate().for_each(|(number, key)| each(number, *key));
+        self.0.range(within).enumerate().for_each(|(number, key)| each(number, *key));
     }
 }
 

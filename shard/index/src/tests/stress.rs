@@ -92,7 +92,7 @@ fn work(index: &LiveIndex, model: &Model, rng: &mut SmallRng, writing: &AtomicBo
         if rounds % 5 == 0 {
             let export = index.exported();
             let gone = model.removed.lock().clone();
-            let back = LiveIndex::restore(IndexConfig::new(DIMENSION), export.bytes.as_slice()).unwrap();
+            let back = LiveIndex::restore(index.config().clone(), export.bytes.as_slice()).unwrap();
             gone.into_iter().for_each(|key| back.remove(key));
             assert_eq!(back.stats().graph, export.count);
             for _ in 0..20 {
@@ -110,7 +110,7 @@ fn work(index: &LiveIndex, model: &Model, rng: &mut SmallRng, writing: &AtomicBo
     (exports, rebuilds)
 }
 
-fn run(seed: u64, count: usize) {
+fn run(seed: u64, count: usize, config: IndexConfig) {
     println!("seed {seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
     let model = Model {
@@ -118,7 +118,7 @@ fn run(seed: u64, count: usize) {
         live: RwLock::default(),
         removed: Mutex::default(),
     };
-    let index = LiveIndex::new(IndexConfig::new(DIMENSION)).unwrap();
+    let index = LiveIndex::new(config).unwrap();
     let (writing, working, searches) = (AtomicBool::new(true), AtomicBool::new(true), AtomicUsize::new(0));
     std::thread::scope(|scope| {
         for n in 1..=4 {
@@ -172,7 +172,10 @@ impl<F: Fn()> Drop for OnDrop<F> {
 #[test]
 fn live_vectors_are_found_and_removed_ones_are_not() {
     let seed = std::env::var("OMMA_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(rand::random);
-    run(seed, 3000);
+    let whole = IndexConfig::new(DIMENSION);
+    run(seed, 3000, whole.clone());
+    run(seed, 3000, IndexConfig { part_rows: 300, ..whole.clone() });
+    run(seed, 3000, IndexConfig { part_rows: 300, codes_above_bytes: 0, ..whole });
 }
 
 #[test]

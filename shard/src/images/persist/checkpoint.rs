@@ -70,14 +70,14 @@ pub(in crate::images) fn at(path: &Path) -> impl FnOnce(std::io::Error) -> State
     move |source| StateError::File { path, source }
 }
 
-/// Writes the next checkpoint of a collection. `export` writes the graph of one of the `vectors`. `attributes` then returns the
-/// attribute index up to a watermark, once the records up to that are durable.
+/// Writes the next checkpoint of a collection. `export` writes the graph of one of the `vectors`. `attributes` then writes the
+/// attribute index up to a watermark, and returns once the records up to that are durable.
 pub(in crate::images) fn write(
     folder: &Path,
     collection: &StoredCollection,
     vectors: &[VectorId],
     export: impl Fn(VectorId, &mut dyn Write) -> std::io::Result<Exported>,
-    attributes: impl Fn(RecordKey) -> std::io::Result<Vec<u8>>,
+    attributes: impl Fn(RecordKey, &mut dyn Write) -> std::io::Result<()>,
 ) -> Result<CheckpointExtent, StateError> {
     let uid = collection.uid;
     let number = numbers(folder, uid)?.last().map_or(1, |last| last + 1);
@@ -86,7 +86,7 @@ pub(in crate::images) fn write(
     let mut graphs: Vec<CheckpointGraph> = Vec::new();
     let files = checkpoint_store::write(&path.join(FILES), 1 + vectors.len() as u8, |part, out| {
         let Some(&vector_id) = usize::from(part).checked_sub(1).and_then(|at| vectors.get(at)) else {
-            return out.write_all(&attributes(graphs.iter().map(|graph| graph.watermark).max().unwrap_or(0))?);
+            return attributes(graphs.iter().map(|graph| graph.watermark).max().unwrap_or(0), out);
         };
         let Exported { watermark, count } = export(vector_id, out)?;
         graphs.insert(0, CheckpointGraph { vector_id, watermark, count: count as u64 });
@@ -185,8 +185,10 @@ pub(super) const MIN_NEW_IMAGES: usize = 2_000;
 /// Whether a new checkpoint is due. Its cost is proportional to the size of the graph, so the number of new images must be,
 /// too. If the group is `idle`, fewer are enough: a restart would take longer to add them to the graph again.
 pub(super) fn is_due(covered: CheckpointExtent, graph: usize, idle: bool) -> bool {
-    let share = if idle { 64 } else { 4 };
-    graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(covered.count / share)
+    /// A restart reads so many images from the store in a few seconds.
+    const QUICKLY_READ: usize = 150_000;
+    let new_images = if idle { covered.count / 64 } else { QUICKLY_READ.clamp(covered.count / 32, covered.count / 4) };
+    graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(new_images)
 }
 
 #[cfg(test)]
@@ -216,7 +218,13 @@ pub(in crate::images) mod tests {
         graph: &(Vec<u8>, Exported),
         attributes: &[u8],
     ) -> Result<CheckpointExtent, StateError> {
-        super::write(folder, of, &[1], |_, out| out.write_all(&graph.0).map(|()| graph.1), |_| Ok(attributes.to_vec()))
+        super::write(
+            folder,
+            of,
+            &[1],
+            |_, out| out.write_all(&graph.0).map(|()| graph.1),
+            |_, out| out.write_all(attributes),
+        )
     }
 
     fn collection() -> StoredCollection {

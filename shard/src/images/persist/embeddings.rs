@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 
 use omma_common::ids::VectorId;
+use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::{KeyedEmbedding, StoredCollection};
 
 use super::keys::{self, RecordKey};
-use super::records::payload;
-use crate::format::{damaged, open_embedding, open_u64, with_checksum};
+use crate::format::{damaged, embedding_with_checksum, open_embedding, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::apply::digest;
 use crate::store::{Batch, TableView};
@@ -32,7 +32,7 @@ impl EmbeddingPlace {
     /// The embedding; `None` if the record lacks it.
     pub(in crate::images) fn read(self, table: &TableView) -> Result<Option<KeyedEmbedding>, StateError> {
         let Self { uid, vector, record } = self;
-        let under = |key| payload(table, &keys::embedding(uid, vector, key), "embedding");
+        let under = |key| embedding(table, uid, vector, key).map(|found| found.map(|numbers| to_bytes(&numbers)));
         if let Some(values) = under(record)? {
             return Ok(Some(KeyedEmbedding { key: record, values }));
         }
@@ -45,7 +45,7 @@ impl EmbeddingPlace {
     /// Adds the embedding to `batch`, and to the totals of its `collection`.
     pub(in crate::images) fn write(self, batch: &mut Batch, collection: &mut StoredCollection, new: &KeyedEmbedding) {
         let Self { uid, vector, record } = self;
-        batch.insert(keys::embedding(uid, vector, new.key), with_checksum(&new.values));
+        batch.insert(keys::embedding(uid, vector, new.key), embedding_with_checksum(&new.values));
         if new.key != record {
             batch.insert(keys::late_key(uid, vector, record), with_checksum(&new.key.to_be_bytes()));
         }

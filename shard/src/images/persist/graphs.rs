@@ -17,7 +17,7 @@ use crate::images::state::Inner;
 use crate::metrics::{CHECKPOINT_SECONDS, REBUILDS};
 use crate::store::Batch;
 
-/// Rebuilds one `index` of a collection. Gives up, and returns `false`, once `is_needed` does.
+/// Rebuilds a part of one `index` of a collection. Gives up, and returns `false`, once `is_needed` does.
 pub(super) fn rebuild(
     data: &ReplicaData,
     collection: &Collection,
@@ -58,10 +58,10 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &C
     // Found before the export: whatever is removed from now on keeps its tombstone, which a restart applies to all indexes.
     let tombstones = old_tombstones(data, collection)?;
     let indexes: BTreeMap<_, _> = stored.vectors.keys().filter_map(|id| Some((*id, collection.vector(*id)?))).collect();
-    let attributes = |watermark| {
-        let exported = attributes::export(&collection.attributes, watermark);
+    let attributes = |watermark, out: &mut dyn Write| {
+        attributes::export(&collection.attributes, watermark, out)?;
         // The indexes must not contain records that a crash can still lose.
-        state.store.flush().map(|()| exported).map_err(std::io::Error::other)
+        state.store.flush().map_err(std::io::Error::other)
     };
     let (ids, export) =
         (Vec::from_iter(indexes.keys().copied()), |id, out: &mut dyn Write| indexes[&id].index.export(out));
@@ -74,8 +74,7 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &C
         group = state.group,
         collection_uid = collection.uid,
         images = covered.count,
-        index_memory = collection.memory_bytes(),
-        attribute_memory = collection.attributes.read().memory_bytes(),
+        memory = collection.memory_bytes(),
         took = ?started.elapsed(),
         "checkpoint written"
     );

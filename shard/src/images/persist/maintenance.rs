@@ -1,10 +1,15 @@
 //! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
 //! what is left of dropped collections, dropped vectors and forgotten outcomes.
 
+use std::collections::HashSet;
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
 use std::time::{Duration, Instant};
+
+use omma_common::ids::GroupId;
+use parking_lot::Mutex;
 
 use super::compaction::IDLE_TIME;
 use super::{checkpoint, compaction, graphs, keys};
@@ -24,6 +29,9 @@ const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// Wait after a failure, so that a full disk is not retried all the time.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
+/// Rebuilds that take more memory run one at a time in a process.
+const SMALL_REBUILD_BYTES: usize = 16 << 20;
+static LARGE_REBUILD: Mutex<()> = Mutex::new(());
 
 /// The maintenance thread, which ends when this is dropped.
 pub(in crate::images) struct Maintenance {
@@ -39,7 +47,7 @@ impl Maintenance {
             let mut schedule = Schedule {
                 stopped,
                 upkeep: Instant::now(),
-                waits_for_disk: false,
+                waiting: HashSet::new(),
                 removed_outcomes: 0,
                 last_applied: (0, Instant::now()),
             };
@@ -78,12 +86,27 @@ struct Schedule {
     /// The next check for rebuilds and checkpoints. It is delayed after one failed or the disk was full, because checking
     /// takes longer for a larger graph.
     upkeep: Instant,
-    /// Whether checkpoints wait for free disk space.
-    waits_for_disk: bool,
+    /// The kinds of work that wait for disk space or memory.
+    waiting: HashSet<&'static str>,
     /// No forgotten outcome is left up to this log index.
     removed_outcomes: u64,
     /// The applied index, and the time of its last change.
     last_applied: (u64, Instant),
+}
+
+impl Schedule {
+    /// Whether `work` must wait because there is no `room`. Warns when it begins to.
+    fn waits(&mut self, work: &'static str, group: GroupId, room: Result<(), impl Display>) -> bool {
+        let Err(why) = room else {
+            self.waiting.remove(work);
+            return false;
+        };
+        self.upkeep = Instant::now() + RETRY_WAIT;
+        if self.waiting.insert(work) {
+            tracing::warn!(group, %why, "no {work} until the node has room for them");
+        }
+        true
+    }
 }
 
 /// One round over all collections. Returns whether more work can be done immediately.
@@ -124,7 +147,7 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     Ok(busy)
 }
 
-/// Rebuilds graphs and writes a checkpoint, if they are due. While the disk is full, checkpoints wait.
+/// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.
 fn rebuild_and_checkpoint(
     state: &Inner,
     data: &Arc<ReplicaData>,
@@ -133,6 +156,13 @@ fn rebuild_and_checkpoint(
     is_busy: bool,
 ) -> Result<(), StateError> {
     for vector in collection.all_vectors().iter().filter(|vector| vector.index.needs_rebuild()) {
+        // All groups of a node lose their images at the same time, and must not all hold a part twice.
+        let bytes = vector.index.rebuild_bytes();
+        let turn = (bytes > SMALL_REBUILD_BYTES).then(|| LARGE_REBUILD.try_lock());
+        let memory = data.config.memory.check_for_work(bytes);
+        if matches!(turn, Some(None)) || schedule.waits("rebuilds", state.group, memory) {
+            continue;
+        }
         // It may take minutes. A stopped replica, an installed snapshot and what is dropped need none.
         let is_needed = || {
             let has_vector = |live: Arc<Collection>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
@@ -151,14 +181,12 @@ fn rebuild_and_checkpoint(
         return Ok(());
     }
     // A graph takes more memory than disk space.
-    let disk_space = data.config.disk_space.check_for_file(collection.memory_bytes());
-    let waited = std::mem::replace(&mut schedule.waits_for_disk, disk_space.is_err());
-    let Err(why) = disk_space else { return graphs::write_checkpoint(state, data, collection) };
-    schedule.upkeep = Instant::now() + RETRY_WAIT;
-    if !waited {
-        tracing::warn!(group = state.group, %why, "no checkpoints until there is room: a restart will take longer");
+    let disk_space = data.config.disk_space.check_for_file(collection.memory_bytes()).map_err(|why| why.to_string());
+    let memory = data.config.memory.check_for_work(collection.checkpoint_bytes()).map_err(|why| why.to_string());
+    if schedule.waits("checkpoints", state.group, disk_space.and(memory)) {
+        return Ok(());
     }
-    Ok(())
+    graphs::write_checkpoint(state, data, collection)
 }
 
 /// Removes the embeddings of dropped vectors, and the checkpoints that have their graphs.

@@ -12,3 +12,4 @@ pub(super) mod maintenance;
 pub mod offline;
 pub(super) mod preload;
 pub(super) mod records;
+pub(crate) mod sixteen_bits;

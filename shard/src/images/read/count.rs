@@ -12,7 +12,6 @@ use crate::group::state_machine::StateError;
 use crate::images::persist::keys::{self, RecordKey};
 use crate::images::persist::records::record;
 use crate::images::state::ImageState;
-use omma_index::AllowList;
 use omma_index::attributes::CountedValue;
 
 /// Most values that are counted per attribute.

@@ -1,5 +1,6 @@
 //! Reads of one replica: by id, lists, counts and searches.
 
+mod batch;
 pub(super) mod count;
 pub(super) mod duplicates;
 pub(super) mod expiry;

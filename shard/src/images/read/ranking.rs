@@ -71,7 +71,7 @@ pub struct ImageQuery<'a> {
 
 impl ImageState {
     /// The images that `query` finds in collection `uid`, the nearest first; none if nothing was ever put there. Their
-    /// scores are computed from the f32 embeddings, so they are the same on every replica. Fails if the group does not
+    /// scores are computed from the stored embeddings, so they are the same on every replica. Fails if the group does not
     /// serve all slots of `query`, or if one of its vectors is dropped.
     pub fn search_in(&self, uid: u64, query: &ImageQuery) -> Result<Vec<GroupHit>, StateError> {
         let hits = self.search_with_colours(uid, query)?.into_iter();

@@ -33,13 +33,6 @@ pub(in crate::images) struct CachedRecord {
     pub(in crate::images) embedding: Vec<f32>,
 }
 
-/// What [`RecordReader::get_if`] has found.
-pub(in crate::images) enum Lookup {
-    Found(Arc<CachedRecord>),
-    Unwanted,
-    Missing,
-}
-
 /// Id of the reader, uid of the collection, id of the vector, and key of the embedding.
 type CacheKey = (u64, u64, VectorId, RecordKey);
 
@@ -84,29 +77,28 @@ impl RecordReader {
         place: EmbeddingPlace,
         key: RecordKey,
     ) -> Result<Option<Arc<CachedRecord>>, StateError> {
-        Ok(if let Lookup::Found(record) = self.get_if(place, key, |_| true)? { Some(record) } else { None })
-    }
-
-    /// The same, but a record that is not cached is only read if its embedding `is_wanted`.
-    pub(in crate::images) fn get_if(
-        &self,
-        place: EmbeddingPlace,
-        key: RecordKey,
-        is_wanted: impl Fn(&[f32]) -> bool,
-    ) -> Result<Lookup, StateError> {
         let EmbeddingPlace { uid, vector, .. } = place;
         let cache_key = (self.id, uid, vector, key);
         if let Some(cached) = self.cache.0.get(&cache_key) {
-            return Ok(Lookup::Found(cached));
+            return Ok(Some(cached));
         }
-        let Some(embedding) = embedding(&self.table, uid, vector, key)? else { return Ok(Lookup::Missing) };
-        if !is_wanted(&embedding) {
-            return Ok(Lookup::Unwanted);
-        }
-        let Some(record) = record(&self.table, uid, place.record)? else { return Ok(Lookup::Missing) };
+        let Some(embedding) = embedding(&self.table, uid, vector, key)? else { return Ok(None) };
+        let Some(record) = record(&self.table, uid, place.record)? else { return Ok(None) };
         let record = Arc::new(CachedRecord { id: record.id, embedding });
         self.cache.0.insert(cache_key, record.clone());
-        Ok(Lookup::Found(record))
+        Ok(Some(record))
+    }
+
+    /// Calls `look` with the embedding under `key`, if there is one. Does not read its record, and so caches nothing.
+    pub(in crate::images) fn look_at<T>(
+        &self,
+        (uid, vector, key): (u64, VectorId, RecordKey),
+        look: impl FnOnce(&[f32]) -> T,
+    ) -> Result<Option<T>, StateError> {
+        match self.cache.0.get(&(self.id, uid, vector, key)) {
+            Some(cached) => Ok(Some(look(&cached.embedding))),
+            None => Ok(embedding(&self.table, uid, vector, key)?.map(|embedding| look(&embedding))),
+        }
     }
 }
 

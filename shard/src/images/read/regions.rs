@@ -16,7 +16,9 @@ const REGION_SHARE: f32 = 0.7;
 
 /// The highest score among the embeddings in `numbers`, and the box of that one. Of equal ones, the first.
 pub(super) fn best_part(query: &[f32], numbers: &[f32]) -> Option<(f32, Option<BoundingBox>)> {
-    let scores = regions::embeddings(numbers, query.len()).map(|(place, embedding)| (dot(query, embedding), place));
+    // Rounding can make an embedding a little longer than 1.
+    let score = |embedding| dot(query, embedding).clamp(-1.0, 1.0);
+    let scores = regions::embeddings(numbers, query.len()).map(|(place, embedding)| (score(embedding), place));
     scores.reduce(|best, next| if next.0 > best.0 { next } else { best })
 }
 

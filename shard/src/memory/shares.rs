@@ -1,4 +1,4 @@
-//! Divides a shard node's memory limit among its parts. Pure.
+//! Divides `--memory-limit-mib`, the planned memory of a shard node, among its parts. Pure.
 
 use omma_encoder::{EncoderConfig, MAX_DECODE_BYTES_PER_PIXEL, max_picture_memory};
 
@@ -6,8 +6,7 @@ use omma_encoder::{EncoderConfig, MAX_DECODE_BYTES_PER_PIXEL, max_picture_memory
 pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 
 /// Shares of the process's memory limit. The remaining three sixteenths are for the process itself, the model's sessions and
-/// messages. Graphs and the images that wait for them have no share: they grow with the data, and operators leave room for
-/// them.
+/// messages. Indexes have no share: they grow with the data, into what the plan leaves free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
     /// Cache of the store, and of the embeddings that searches read, in bytes: a 16th for each.

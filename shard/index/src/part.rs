@@ -1,7 +1,8 @@
-//! The rows of an index and the graph over them. A rebuild makes a new generation and replaces the old one.
+//! A part of an index: the rows of a range of keys, and the graph over them.
 
 use std::collections::HashMap;
 use std::io::Write;
+use std::ops::RangeInclusive;
 
 use parking_lot::Mutex;
 
@@ -12,29 +13,62 @@ use super::{IndexConfig, IndexError, activity, checkpoint};
 
 /// Rows that are inserted into the graph at once.
 const BATCH: usize = 64;
+/// The engine is only loaded for inserts while a part has fewer rows. It takes more memory than these.
+const FEW_ROWS: usize = 1024;
+/// All rows are checked again once the graph has grown by half: new links can make old rows unreachable.
+const RECHECK_GROWTH: usize = 2;
 
 /// Embeddings, and a graph of those before [`Graph::indexed_rows`]. Searches scan the others.
-pub(super) struct IndexGeneration {
+pub(super) struct Part {
     pub(super) config: IndexConfig,
     builder: Mutex<Builder>,
     pub(super) rows: Rows,
     pub(super) graph: Graph,
+    checked: Mutex<VerifyProgress>,
 }
 
-impl IndexGeneration {
+/// Progress of [`Part::verify`].
+#[derive(Debug, Clone, Copy, Default)]
+struct VerifyProgress {
+    /// The next row to check.
+    next: usize,
+    /// Size of the graph at the start of the last complete pass.
+    last_pass_rows: usize,
+    /// Size of the graph at the start of this pass.
+    pass_end: usize,
+}
+
+impl Part {
     /// One with these rows, of which none is in a graph yet.
-    pub(super) fn new(config: &IndexConfig, rows: Rows) -> Result<Self, IndexError> {
-        Ok(Self::of(config, rows, Graph::default(), Builder::new(config)?))
+    pub(super) fn new(config: &IndexConfig, rows: Rows) -> Self {
+        Self::of(config, rows, Graph::default(), Builder::new(config), 0)
     }
 
-    /// One with these rows, their graph, and its builder.
-    pub(super) fn of(config: &IndexConfig, rows: Rows, graph: Graph, builder: Builder) -> Self {
-        Self { config: config.clone(), builder: Mutex::new(builder), rows, graph }
+    /// One with these rows, their graph, and its builder. The first rows are `verified`.
+    pub(super) fn of(config: &IndexConfig, rows: Rows, graph: Graph, builder: Builder, verified: usize) -> Self {
+        let checked = Mutex::new(VerifyProgress { last_pass_rows: verified, ..VerifyProgress::default() });
+        Self { config: config.clone(), builder: Mutex::new(builder), rows, graph, checked }
+    }
+
+    /// From its first key to its last one; `None` if it has no rows.
+    pub(super) fn keys(&self) -> Option<RangeInclusive<u64>> {
+        self.rows.view().keys()
+    }
+
+    /// Number of rows that wait for the graph.
+    pub(super) fn unindexed(&self) -> usize {
+        let indexed = self.graph.indexed_rows();
+        self.rows.len().saturating_sub(indexed)
+    }
+
+    /// Frees what only inserts need, which is nearly half of the memory of codes. None may follow.
+    pub(super) fn seal(&self) {
+        self.builder.lock().discard_engine();
     }
 
     /// Hands the graph on to `rows`, which have the same numbers and keys as these. Nothing may be inserted into it afterwards.
-    pub(super) fn hand_on(&self, rows: Rows) -> Result<Self, IndexError> {
-        let builder = std::mem::replace(&mut *self.builder.lock(), Builder::new(&self.config)?);
+    pub(super) fn hand_on(&self, rows: Rows) -> Self {
+        let builder = std::mem::replace(&mut *self.builder.lock(), Builder::new(&self.config));
         let (old, new) = (self.rows.view(), rows.view());
         for row in 0..old.len() {
             new.set_links(row, old.neighbours(row).map(|to| to as u32));
@@ -42,15 +76,15 @@ impl IndexGeneration {
                 rows.remove(old.key(row));
             }
         }
-        Ok(Self::of(&self.config, rows, self.graph.copy(), builder))
+        Self::of(&self.config, rows, self.graph.copy(), builder, self.checked.lock().last_pass_rows)
     }
 
-    /// Writes the rows that the graph covers, and returns how many. Waits for inserts into the graph.
-    pub(super) fn export(&self, last_pass_rows: usize, out: &mut dyn Write) -> std::io::Result<usize> {
+    /// Writes the rows that the graph covers. Waits for inserts into the graph.
+    pub(super) fn export(&self, out: &mut impl Write) -> std::io::Result<()> {
         let builder = self.builder.lock();
         let mut levels = builder.levels().to_vec();
         levels.resize(self.graph.indexed_rows(), 0);
-        checkpoint::write(self, &builder, &levels, last_pass_rows, out).map(|()| levels.len())
+        checkpoint::write_part(self, &builder, &levels, self.checked.lock().last_pass_rows, out)
     }
 
     /// Inserts up to `max` of the oldest unindexed rows into the graph, and returns how many.
@@ -74,6 +108,31 @@ impl IndexGeneration {
             self.graph.set_temporary_entry_points(Vec::new());
             self.graph.set_indexed_rows(last);
             self.ensure_reachable(&view, &self.sample(&view, first, last - first), threads)?;
+        }
+        if end < FEW_ROWS {
+            builder.unload()?;
+        }
+        Ok(end - from)
+    }
+
+    /// See [`LiveIndex::verify`](super::LiveIndex::verify).
+    pub(super) fn verify(&self, max: usize) -> Result<usize, IndexError> {
+        let (indexed, mut checked) = (self.graph.indexed_rows(), self.checked.lock());
+        if checked.next == 0 {
+            if indexed <= checked.last_pass_rows + checked.last_pass_rows / RECHECK_GROWTH {
+                return Ok(0);
+            }
+            checked.pass_end = indexed;
+        }
+        let (from, end) = (checked.next, checked.next.saturating_add(max).min(checked.pass_end));
+        let (view, work) = (self.rows.view(), activity::ThrottleGuard::begin(self.config.threads));
+        let lost = self.ensure_reachable(&view, &nodes(&view, from..end), work.threads)?;
+        if lost > 0 {
+            tracing::debug!(lost, "rows of a graph were unreachable and got new links");
+        }
+        checked.next = end;
+        if end == checked.pass_end {
+            *checked = VerifyProgress { last_pass_rows: checked.pass_end, ..VerifyProgress::default() };
         }
         Ok(end - from)
     }
@@ -122,7 +181,7 @@ impl IndexGeneration {
     }
 
     /// Makes searches reach those of `rows` that they miss, and returns the number of these.
-    pub(super) fn ensure_reachable(&self, view: &View, rows: &[usize], threads: usize) -> Result<usize, IndexError> {
+    fn ensure_reachable(&self, view: &View, rows: &[usize], threads: usize) -> Result<usize, IndexError> {
         let ef = self.config.expansion_search;
         let missed = in_parallel(rows, threads, |rows| {
             Ok(rows.iter().filter_map(|row| self.graph.repair_links_for(view, *row, ef)).collect::<Vec<_>>())
@@ -132,16 +191,15 @@ impl IndexGeneration {
         Ok(missed.len())
     }
 
-    /// Approximate memory, in bytes. The engine keeps a second copy of the links, and two tables of nodes. It is counted even if a
-    /// restored graph is not loaded into it yet.
-    pub(super) fn memory_bytes(&self) -> usize {
+    /// Approximate memory, in bytes. That of the engine counts unless the part `is_sealed`, even while the engine is not loaded.
+    pub(super) fn memory_bytes(&self, is_sealed: bool) -> usize {
         let layout = self.rows.layout;
-        let engine = layout.links * size_of::<u32>() + 70;
-        self.rows.view().len() * layout.row_bytes() + self.graph.indexed_rows() * engine + self.graph.memory_bytes()
+        let engine = if is_sealed { 1 } else { layout.engine_bytes() };
+        self.rows.len() * layout.row_bytes() + self.graph.indexed_rows() * engine + self.graph.memory_bytes()
     }
 }
 
 /// Those of `rows` that are in the graph: duplicates are not, and neither are rows that were removed before they were indexed.
-pub(super) fn nodes(view: &View, rows: impl Iterator<Item = usize>) -> Vec<usize> {
+fn nodes(view: &View, rows: impl Iterator<Item = usize>) -> Vec<usize> {
     rows.filter(|row| !view.is_removed(*row) && view.neighbours(*row).next().is_some()).collect()
 }
