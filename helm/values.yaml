@@ -115,7 +115,7 @@ shard:
   # Longest time for draining, in seconds. `helm upgrade --timeout` must not be shorter.
   # @schema {minimum: 60}
   drainSeconds: 3600
-  # Resources of a pod. Half of the memory limit is for the index, which needs about 4.5 KB per image with 512 dimensions.
+  # Resources of a pod. Half of the memory limit is for the index, which needs about 400 bytes per image once it is large.
   # The other half is for pictures, caches and the process; --memory-limit-mib in extraArgs changes that.
   resources:
     # Requested resources.

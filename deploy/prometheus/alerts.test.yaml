@@ -256,6 +256,10 @@ tests:
         values: 512x80
       - series: omma_store_bytes{instance="small", store="state"}
         values: 10x80
+      - series: omma_memory_free_bytes{instance="full"}
+        values: 0x80
+      - series: omma_memory_free_bytes{instance="small"}
+        values: 1x80
       # The check of free space is turned off.
       - series: omma_disk_free_bytes{instance="free"}
         values: 400x80
@@ -268,6 +272,7 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="OmmaDiskFull", instance="full"}', value: 1}
+          - {labels: '{alertname="OmmaMemoryFull", instance="full"}', value: 1}
           - {labels: '{alertname="OmmaDiskFillsUp", instance="full"}', value: 1}
           - {labels: '{alertname="OmmaDiskFillsUp", instance="large"}', value: 1}
           - {labels: '{alertname="OmmaDiskFillsUp", instance="small"}', value: 1}

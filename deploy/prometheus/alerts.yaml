@@ -223,6 +223,19 @@ groups:
             Enlarge the disk (in Kubernetes see "Larger disks" in docs/deployment.md), delete images, or add shard nodes to
             move replicas to.
 
+      - alert: OmmaMemoryFull
+        expr: omma_memory_free_bytes == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has too little memory for new images"
+          description: >-
+            The node is near the memory limit of its container or machine. All shard groups with a replica on it refuse new
+            images; searches and deletions continue.
+          runbook: >-
+            Give the node more memory, add shard nodes, or delete collections. `omma status` shows what each collection takes.
+
       - alert: OmmaDiskFillsUp
         expr: >-
           omma_disk_free_bytes < 2 * omma_disk_reserved_bytes

@@ -53,6 +53,14 @@ impl Process {
     /// # Errors
     /// If the process runs already or cannot be started.
     pub fn start(&self) -> Result<()> {
+        self.start_with(&[])
+    }
+
+    /// Starts the process with `more` arguments, this once.
+    ///
+    /// # Errors
+    /// As [`Process::start`].
+    pub fn start_with(&self, more: &[&str]) -> Result<()> {
         let mut child = self.child();
         if child.is_some() {
             bail!("{} runs already", self.name);
@@ -60,6 +68,7 @@ impl Process {
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let started = Command::new(&self.binary)
             .args(&self.arguments)
+            .args(more)
             // The default would be the same port for all processes. Flags can set another one.
             .env("OMMA_ADMIN_LISTEN", "off")
             .envs(self.environment.iter().map(|(name, value)| (name, value)))

@@ -49,19 +49,39 @@ def run(*words, check=True):
     return done.stdout if report is None and done.returncode == 0 else report
 
 
+class Cgroup:
+    """Limits the memory of processes, with their page cache. Needs root. In version 1 it lies below this process's own group."""
+
+    def __init__(self, limit):
+        root = pathlib.Path("/sys/fs/cgroup")
+        own = [line.split(":memory:/")[1] for line in open("/proc/self/cgroup").read().split() if ":memory:/" in line]
+        self.path = (root / "memory" / own[0] if own else root) / f"omma-measure-{os.getpid()}"
+        self.path.mkdir()
+        (self.path / ("memory.limit_in_bytes" if own else "memory.max")).write_text(str(limit))
+
+    def join(self):
+        (self.path / "cgroup.procs").write_text(str(os.getpid()))
+
+    def remove(self):
+        while (self.path / "cgroup.procs").read_text():
+            time.sleep(0.1)
+        self.path.rmdir()
+
+
 class Server:
     """A shard node, a coordinator, or both in one process."""
 
     def __init__(self, name, kind, log, flags):
         self.name, self.kind, self.log = name, kind, log
         self.address, self.admin = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
-        self.flags, self.process = flags, None
+        self.flags, self.process, self.cgroup = flags, None, None
 
     def start(self):
         words = [OMMA, self.kind, "--listen", self.address, "--admin-listen", self.admin, "--log", "warn", *self.flags]
         with open(self.log, "ab") as log:
             words = ["env", JEMALLOC, *map(str, words)]
-            self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            join = self.cgroup and self.cgroup.join
+            self.process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=join)
 
     def kill(self):
         if self.process:
@@ -74,8 +94,10 @@ class Cluster:
     """An empty cluster of shard nodes and a coordinator. A single node runs in one process with the coordinator, as in
     `omma serve`. Use it in a `with` statement, which stops it at the end."""
 
-    def __init__(self, nodes=1):
-        self.nodes = nodes
+    def __init__(self, nodes=1, groups=None, memory=None, shard_flags=()):
+        """`memory` limits a single node, in bytes. `shard_flags` are like "name=value"."""
+        self.nodes, self.groups, self.shard_flags = nodes, groups or nodes, shard_flags
+        self.cgroup = memory and Cgroup(memory)
         self.folder = WORK / f"data-{os.getpid()}-{next(NUMBERS)}"
 
     def __enter__(self):
@@ -84,12 +106,14 @@ class Cluster:
         encoder = ["--onnxruntime", run(OMMA, "runtime-library").strip(), "--device", "cpu"]
         self.shards, kind = [], "serve" if self.nodes == 1 else "shard"
         for i in range(self.nodes):
-            flags = ["--data", self.folder / f"shard-{i}", "--groups", self.nodes, *encoder]
+            flags = ["--data", self.folder / f"shard-{i}", "--groups", self.groups, *encoder]
+            flags += [f"--shard-flag={flag}" if kind == "serve" else f"--{flag}" for flag in self.shard_flags]
             self.shards.append(Server(f"shard-{i}", kind, self.folder / f"shard-{i}.log", flags))
         if self.nodes == 1:
             self.coordinator = self.shards[0]
             self.http = f"127.0.0.1:{free_port()}"
             self.coordinator.flags += ["--shard-listen", f"127.0.0.1:{free_port()}", "--http", self.http]
+            self.coordinator.cgroup = self.cgroup
             self.coordinator.start()
         else:
             self.start_apart()
@@ -108,6 +132,8 @@ class Cluster:
         for server in self.servers():
             server.kill()
         shutil.rmtree(self.folder, ignore_errors=True)
+        if self.cgroup:
+            self.cgroup.remove()
 
     def servers(self):
         return self.shards if self.nodes == 1 else [*self.shards, self.coordinator]
@@ -135,7 +161,7 @@ class Cluster:
         def ready():
             status = self.omma("status", "--timeout", "2s", check=False)
             groups = status["groups"] if status else []
-            return len(groups) > self.nodes and all(int(g["leader_node_id"] or 0) for g in groups)
+            return len(groups) > self.groups and all(int(g["leader_node_id"] or 0) for g in groups)
 
         self.wait("ready", START, ready)
 
@@ -150,9 +176,9 @@ class Cluster:
 
         self.wait("idle", IDLE, idle)
 
-    def resident_bytes(self):
+    def resident_bytes(self, kind="VmRSS"):
         def of(pid):
             status = pathlib.Path(f"/proc/{pid}/status").read_text()
-            return int(status.split("VmRSS:")[1].split()[0]) * 1024
+            return int(status.split(f"{kind}:")[1].split()[0]) * 1024
 
         return sum(of(server.process.pid) for server in self.servers())

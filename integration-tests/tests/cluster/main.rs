@@ -23,6 +23,7 @@ mod files;
 mod filters;
 mod folders;
 mod full_disk;
+mod full_memory;
 mod group_counts;
 mod home;
 mod hostile;

@@ -2,6 +2,9 @@
 //!
 //! An embedding less the centre of all is its *residual*. Its code has the signs of that after a rotation. Embeddings have unit
 //! length, so the inner product of two follows from their residuals: 1 − (|a|² + |b|²) / 2 + a·b.
+//!
+//! The error of an estimate grows with the length of what is compared with the code. So the part of a query along the centre is split off:
+//! its product with a residual r is known, because 2 c·r = 1 − |c|² − |r|². That helps texts, which are far from the centre of pictures.
 
 use std::f32::consts::PI;
 
@@ -48,8 +51,10 @@ impl Quantiser {
         self.cosines.len() / 8
     }
 
-    fn residual(&self, embedding: &[f32]) -> Vec<f32> {
-        let mut residual: Vec<f32> = embedding.iter().zip(&self.centre).map(|(own, mean)| own - mean).collect();
+    /// The embedding less so many `centres`, rotated.
+    fn residual(&self, embedding: &[f32], centres: f32) -> Vec<f32> {
+        let mut residual: Vec<f32> =
+            embedding.iter().zip(&self.centre).map(|(own, mean)| own - centres * mean).collect();
         residual.resize(8 * self.bytes(), 0.0);
         self.rotation.apply(&mut residual);
         residual
@@ -57,7 +62,7 @@ impl Quantiser {
 
     /// The code of an embedding. Its scales are the length of its residual, and the factor that makes estimates unbiased.
     pub(super) fn encode(&self, embedding: &[f32]) -> (Vec<i8>, Scales) {
-        let residual = self.residual(embedding);
+        let residual = self.residual(embedding, 1.0);
         let (squares, sum) = (dot(&residual, &residual), residual.iter().map(|number| number.abs()).sum::<f32>());
         let scales = Scales { whole: squares.sqrt(), high: squares / sum.max(f32::MIN_POSITIVE) };
         (packed(&residual, |number| *number > 0.0), scales)
@@ -72,7 +77,10 @@ impl Quantiser {
 
     pub(super) fn query(&self, embedding: &[f32]) -> Query {
         const HIGHEST: f32 = ((1 << QUERY_BITS) - 1) as f32;
-        let residual = self.residual(embedding);
+        let (along, centre_squared) = (dot(embedding, &self.centre), dot(&self.centre, &self.centre));
+        // Any number of centres gives right estimates. A large one would magnify rounding errors.
+        let centres = (along / centre_squared.max(f32::MIN_POSITIVE)).clamp(-1.0, 2.0);
+        let (residual, offset) = (self.residual(embedding, centres), along + centres * (1.0 - centre_squared) / 2.0);
         let squares = dot(&residual, &residual);
         let step = QUERY_STEP * (squares / residual.len() as f32).sqrt().max(f32::MIN_POSITIVE);
         let levels: Vec<u8> =
@@ -80,7 +88,13 @@ impl Quantiser {
         let product: f32 =
             levels.iter().zip(&residual).map(|(level, number)| (2.0 * f32::from(*level) - HIGHEST) * number).sum();
         let planes = std::array::from_fn(|bit| packed(&levels, |level| level >> bit & 1 == 1));
-        Query { planes, scale: squares / product.max(f32::MIN_POSITIVE), length: squares.sqrt() }
+        Query {
+            planes,
+            scale: squares / product.max(f32::MIN_POSITIVE),
+            length: squares.sqrt(),
+            offset,
+            slope: centres / 2.0,
+        }
     }
 }
 
@@ -100,6 +114,9 @@ pub(super) struct Query {
     planes: [Vec<i8>; QUERY_BITS],
     scale: f32,
     length: f32,
+    /// The known part of a score is `offset`, less `slope` times the squared length of the row's residual.
+    offset: f32,
+    slope: f32,
 }
 
 impl Query {
@@ -109,8 +126,7 @@ impl Query {
         let differing = distances(row.high, self.planes.each_ref().map(Vec::as_slice));
         let bits = 8 * row.high.len() as i32;
         let product: i32 = (0..).zip(differing).map(|(bit, differing)| (bits - 2 * differing as i32) << bit).sum();
-        let (x, y) = (self.length, row.scales.whole);
-        1.0 - (x * x + y * y) / 2.0 + product as f32 * self.scale * row.scales.high
+        self.offset - self.slope * row.scales.whole * row.scales.whole + product as f32 * self.scale * row.scales.high
     }
 
     /// One in a hundred of the estimates is further off.

@@ -1,0 +1,62 @@
+//! Nearly full memory: new images are refused with a helpful error, all else continues, and so do writes once there is room.
+//!
+//! Only Linux tells a process how much memory it has.
+#![cfg(target_os = "linux")]
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_common::error::Reason;
+use omma_integration_tests::admin;
+use omma_integration_tests::client::{by_vector, ids, vector_image};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::refusal::Refusal;
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_proto::v1::{GetCollectionRequest, PutEffect};
+use tokio::time::Instant;
+
+const COLLECTION: &str = "full";
+const DIMENSION: usize = 300;
+const PATIENCE: Duration = Duration::from_secs(60);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::named("full_memory")).await?;
+    let (client, mut rng) = (cluster.client()?, generator(seed("full_memory"), 0));
+    client.create(COLLECTION, Some(DIMENSION as u32)).await?;
+    let vectors: Vec<_> = (0..100).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
+    let all = || vectors.iter().enumerate().map(|(i, vector)| vector_image(&format!("i{i}"), vector.clone())).collect();
+    client.store(COLLECTION, all(), PATIENCE).await?;
+    let shown = client.collections().get_collection(GetCollectionRequest { name: COLLECTION.to_owned() }).await?;
+    let memory = shown.into_inner().collection.context("no collection")?.memory_bytes();
+    ensure!((100 * 2 * DIMENSION as u64..300_000).contains(&memory), "{memory} bytes");
+
+    cluster.kill(2)?;
+    cluster.shard_process(2)?.start_with(&["--max-memory-mib", "64"])?;
+    cluster.wait_converged(PATIENCE).await?;
+    // The leaders learn of it within seconds.
+    let begun = Instant::now();
+    let refused = loop {
+        match Refusal::of_call(client.put(COLLECTION, all()).await) {
+            Ok(refused) if refused.reason == Reason::MemoryFull.name() => break refused,
+            other => ensure!(begun.elapsed() < PATIENCE, "{other:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    };
+    ensure!(
+        refused.message.contains(cluster.shard_address(2)?) && refused.message.contains("give it more"),
+        "{refused:?}"
+    );
+    let metrics = admin::metrics(cluster.admin_ports()[2]).await?;
+    ensure!(admin::sum(&metrics, "omma_memory_free_bytes", &[]) == Some(0.0));
+    ensure!(ids(&client.search(COLLECTION, by_vector(&vectors[7]), 1).await?) == ["i7"]);
+    ensure!(client.delete(COLLECTION, &["i7"]).await?.deleted_count == 1);
+
+    cluster.kill(2)?;
+    cluster.restart(2)?;
+    cluster.wait_converged(PATIENCE).await?;
+    // The stored embeddings are rounded to 16 bits, and still count as the same.
+    let results = client.store(COLLECTION, all(), PATIENCE).await?.results;
+    ensure!(results.iter().all(|result| result.effect() == PutEffect::Unchanged || result.id == "i7"), "{results:?}");
+    Ok(())
+}

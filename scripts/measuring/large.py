@@ -1,0 +1,121 @@
+"""Measures Omma alone where the other engines take too long: millions of vectors, their replacement, and many shard groups."""
+
+import json
+import subprocess
+import threading
+import time
+
+from . import plot
+from .cluster import ROOT, SETTLE, Cluster, cpu_seconds
+
+# Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
+CHECKED, TIMED = 200, 2_000
+SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
+
+
+def row(*cells):
+    print("| " + " | ".join(map(str, cells)) + " |", flush=True)
+
+
+def head(*cells):
+    print()
+    row(*cells)
+    row(*["---"] * len(cells))
+
+
+def store(cluster, data, *more):
+    """Stores vectors, and returns the CPU seconds until the servers are idle again."""
+    taken = lambda: sum(cpu_seconds(server.process.pid) for server in cluster.servers())
+    before = taken()
+    cluster.bench("ingest", *data, *more, "--settle", f"{SETTLE}s")
+    cluster.wait_idle()
+    return taken() - before
+
+
+def search(cluster, data, *more):
+    """Recall@10, CPU time, and the median and the 99th percentile of one client's waits, in milliseconds."""
+    once = lambda count: ["--queries", count, "--requests", count, "--warm-up", "0s", "--clients", 1]
+    recall = cluster.bench("search", *data, *more, *once(CHECKED))["recall"]["mean"]
+    report = cluster.bench("search", *data, *more, *once(TIMED), "--no-recall")
+    return recall, report["server_cpu_milliseconds_each"], report["latency"]["p50"] * 1e3, report["latency"]["p99"] * 1e3
+
+
+def shown(searched):
+    return [f"{searched[0]:.3f}", *(f"{milliseconds:.1f}" for milliseconds in searched[1:])]
+
+
+def disk_bytes(cluster):
+    return sum(file.stat().st_blocks * 512 for file in cluster.folder.rglob("*") if file.is_file())
+
+
+def watch_peak(cluster):
+    """A list whose only item is the most memory that the servers have taken, without files."""
+    peak = [0]
+
+    def watch():
+        while all(server.process for server in cluster.servers()):
+            peak[0] = max(peak[0], cluster.resident_bytes("RssAnon"))
+            time.sleep(0.1)
+
+    threading.Thread(target=watch, daemon=True).start()
+    return peak
+
+
+def first_answer_after_kill(cluster, data):
+    cluster.coordinator.kill()
+    begun = time.monotonic()
+    cluster.coordinator.start()
+    one = ["bench", "search", *data, "--no-recall", "--queries", 1, "--requests", 1, "--warm-up", "0s"]
+    cluster.wait("it answers", 600, lambda: (cluster.omma(*one, check=False) or {}).get("images"))
+    return time.monotonic() - begun
+
+
+def growth(count, dimension, memory, shard_flags):
+    """One server within `memory` bytes, while it grows to `count` vectors. Writes the plot of docs/large.md."""
+    head("images", "memory, MB", "at the peak", "disk, MB", "CPU min per million", "recall@10", "CPU ms", "median ms", "p99 ms")
+    with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
+        peak, stored, points = watch_peak(cluster), 0, []
+        for size in [*(size for size in SIZES if size < count), count]:
+            data = ["--count", size, "--dimension", dimension]
+            minutes = store(cluster, data, "--skip", stored) / 60 / (size - stored) * 1e6
+            searched = search(cluster, data)
+            resident, disk = cluster.resident_bytes("RssAnon") / 1e6, disk_bytes(cluster) / 1e6
+            row(f"{size:,}", f"{resident:,.0f}", f"{peak[0] / 1e6:,.0f}", f"{disk:,.0f}", f"{minutes:.1f}", *shown(searched))
+            stored = size
+            points.append((size, resident / 1e3, disk / 1e3, searched[1]))
+        titles = ["memory, GB", "disk, GB", "CPU ms for a search"]
+        plots = [(title, [(point[0], point[i]) for point in points]) for i, title in enumerate(titles, 1)]
+        (ROOT / "target/measure/large-growth.svg").write_text(plot.panels(plots))
+        head("filter", "recall@10", "CPU ms", "median ms", "p99 ms")
+        for share in (0.3, 0.01):
+            row(f"{share:.0%}", *shown(search(cluster, data, "--share", share)))
+        seconds = [f"{first_answer_after_kill(cluster, data):.1f}" for _ in range(3)]
+        print(f"\nFirst answer after kill -9: {', '.join(seconds)} s")
+
+
+def churn(count, dimension, memory, shard_flags):
+    """Replaces a third of the vectors, scattered over all, by others from new clusters."""
+    head("", "memory at the peak, MB", "recall@10", "CPU ms", "median ms", "p99 ms")
+    with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
+        peak = watch_peak(cluster)
+        for name, replaced in (("before", 0), ("after", 34)):
+            data = ["--count", count, "--dimension", dimension, "--replaced", replaced]
+            store(cluster, data)
+            row(name, f"{peak[0] / 1e6:,.0f}", *shown(search(cluster, data)))
+
+
+def groups(count, dimension, _memory, shard_flags):
+    """Three nodes with three replicas of 4, 16 and 64 groups, and the same vectors in each cluster."""
+    head("groups", "idle node, % of a core", "its memory, MB", "its threads", "status, KB", "recall@10", "CPU ms", "median ms", "p99 ms")
+    data = ["--count", count, "--dimension", dimension]
+    for number in (4, 16, 64):
+        with Cluster(nodes=3, groups=number, shard_flags=shard_flags) as cluster:
+            cluster.bench("ingest", *data, "--settle", f"{SETTLE}s")
+            time.sleep(30)
+            node = cluster.shards[0].process.pid
+            before = cpu_seconds(node)
+            time.sleep(10)
+            idle = (cpu_seconds(node) - before) * 10
+            memory, threads = subprocess.check_output(["ps", "-o", "rss=,nlwp=", "-p", str(node)]).split()
+            status = len(json.dumps(cluster.omma("status"))) / 1e3
+            row(number, f"{idle:.1f}", int(memory) * 1024 // 10**6, int(threads), f"{status:.0f}", *shown(search(cluster, data)))
