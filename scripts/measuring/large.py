@@ -104,6 +104,23 @@ def churn(count, dimension, memory, shard_flags):
             row(name, f"{peak[0] / 1e6:,.0f}", *shown(search(cluster, data)))
 
 
+def full(count, dimension, memory, shard_flags):
+    """Sends four groups more than `memory` holds. Fails unless the server refuses, goes on answering, and can start again."""
+    head("images", "memory, MB", "at the peak")
+    with Cluster(groups=4, memory=memory, shard_flags=shard_flags) as cluster:
+        peak, step, vectors = watch_peak(cluster), 50_000, ["--dimension", dimension]
+        for stored in range(0, count, step):
+            errors = cluster.bench("ingest", *vectors, "--count", stored + step, "--skip", stored)["errors"]
+            row(f"{stored + step:,}", f"{cluster.resident_bytes('RssAnon') / 1e6:,.0f}", f"{peak[0] / 1e6:,.0f}")
+            if errors:
+                break
+        if set(errors) != {"ResourceExhausted MEMORY_FULL"}:
+            raise SystemExit(f"the server should have said that its memory is full, not {errors}")
+        cluster.wait_idle()
+        print(f"\nFirst answer after kill -9: {first_answer_after_kill(cluster, [*vectors, '--count', stored]):.1f} s")
+        cluster.wait_idle()
+
+
 def groups(count, dimension, _memory, shard_flags):
     """Three nodes with three replicas of 4, 16 and 64 groups, and the same vectors in each cluster."""
     head("groups", "idle node, % of a core", "its memory, MB", "its threads", "status, KB", "recall@10", "CPU ms", "median ms", "p99 ms")

@@ -82,14 +82,14 @@ pub struct ShardArgs {
     #[arg(long, default_value_t = DEFAULT_EXACT_BELOW, value_name = "IMAGES")]
     pub exact_search_below: usize,
     /// Once it saves this much memory in one group, the index of a vector keeps only one bit for each number, and searches read
-    /// the embeddings of their best candidates from disk.
+    /// the embeddings of their best candidates from disk. While half of the node's memory is taken, a 32nd of this is enough.
     #[arg(long, default_value_t = DEFAULT_CODES_ABOVE_BYTES >> 20, value_name = "MIB")]
     pub codes_above_mib: usize,
     /// Size of the first parts of an index, each of which has its own graph. Later ones are larger. Smaller parts need less
     /// memory to be built, and make searches slower.
     #[arg(long, default_value_t = DEFAULT_PART_ROWS as u32, value_name = "EMBEDDINGS", value_parser = clap::value_parser!(u32).range(1..))]
     pub index_part_size: u32,
-    /// Refuse writes while more images than this, per collection and group, are waiting to enter the HNSW graph.
+    /// Delay writes, and then refuse them, while more images than this, per collection and group, are waiting to enter the HNSW graph.
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
     /// Most memory of the whole process, indexes included, in MiB. Near it the node refuses new images. If left out: what its

@@ -42,7 +42,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ImportRecordsResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node.check_can_store(&shard, header.collection_uid)?;
+        self.node.check_can_store(&shard, header.collection_uid, deadline).await?;
         if request.records.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }

@@ -1,5 +1,8 @@
 //! Checks that run before a request causes work.
 
+use std::time::Duration;
+
+use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 
 use super::ApiResult;
@@ -7,6 +10,10 @@ use super::metadata::cluster_forming;
 use crate::group::GroupState;
 use crate::metrics::REFUSED;
 use crate::node::{LocalReplica, Node};
+
+/// Longest wait for the index. Waiting slows a large load down for nothing, whereas refused images are all sent again.
+const MAX_INDEX_WAIT: Duration = Duration::from_secs(3);
+const INDEX_POLL: Duration = Duration::from_millis(50);
 
 /// Refuses requests for another cluster. A coordinator sends them if a new cluster has replaced the one that it knows, and
 /// both use the same ids for groups and collections. A node that lost its data is in no cluster until it has joined again;
@@ -26,14 +33,21 @@ pub(super) fn check_cluster(requested: &str, own: &str) -> ApiResult<()> {
 }
 
 impl Node {
-    /// Refuses images at once if this node does not lead, disk space or memory is low, or too many images are unindexed.
-    pub(crate) fn check_can_store(&self, shard: &LocalReplica, uid: u64) -> ApiResult<()> {
+    /// Refuses images at once if this node does not lead, or if disk space or memory is low. While too many images are
+    /// unindexed, it waits a little before it refuses.
+    pub(crate) async fn check_can_store(&self, shard: &LocalReplica, uid: u64, deadline: Deadline) -> ApiResult<()> {
         // A follower cannot propose either, but would encode the pictures first.
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;
         self.check_memory(&state)?;
         // Searches compare unindexed images one by one: with too many, they would slow down without limit.
-        let (unindexed, limit) = (shard.state.unindexed(uid), self.config.flags.max_unindexed);
+        let (limit, patience) =
+            (self.config.flags.max_unindexed, Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4)));
+        let mut unindexed = shard.state.unindexed(uid);
+        while unindexed > limit && !patience.passed() {
+            tokio::time::sleep(INDEX_POLL.min(patience.left())).await;
+            unindexed = shard.state.unindexed(uid);
+        }
         if unindexed <= limit {
             return Ok(());
         }

@@ -21,7 +21,7 @@ use crate::node::LocalReplica;
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node.check_can_store(&shard, header.collection_uid)?;
+        self.node.check_can_store(&shard, header.collection_uid, deadline).await?;
         if request.images.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("images", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }

@@ -10,6 +10,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::apply::digest::{self, Digest};
 use super::persist::checkpoint::{Checkpoint, CheckpointExtent};
+use super::persist::checkpoint_store;
 use super::persist::keys::RecordKey;
 use super::persist::sixteen_bits::MIN_ROUNDED_DIMENSION;
 use super::read::record_cache::RecordCache;
@@ -171,7 +172,8 @@ impl Collection {
         /// The copy of one attribute, and the new number of the row.
         const PER_RECORD: usize = 40;
         let graphs = self.all_vectors().iter().map(|vector| vector.index.export_bytes()).max();
-        graphs.unwrap_or(0).max(self.attributes.read().len() * PER_RECORD)
+        let records = self.attributes.read().len();
+        graphs.unwrap_or(0).max(records * PER_RECORD) + checkpoint_store::memory_bytes(self.memory_bytes() as usize)
     }
 
     /// Removes a record, or an embedding with a late key, from all indexes.

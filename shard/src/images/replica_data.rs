@@ -206,7 +206,7 @@ impl ReplicaData {
             for entry in embeddings_from(&self.table, uid, id, watermark) {
                 let (key, numbers) = entry?;
                 vector.insert(key, key, &numbers);
-                vector.index.shorten_if_large();
+                vector.shorten_if_due(&self.config.memory);
                 if key > watermark {
                     REPLAYED_IMAGES.inc();
                 }

@@ -148,7 +148,7 @@ impl History {
             assert_eq!(&image.embedding.unwrap().values, want);
             let hits = state.search(UID, want, 3, false).unwrap();
             assert_eq!(hits[0].id, image.id);
-            assert_eq!(hits[0].score, dot(want, want));
+            assert_eq!(hits[0].score, dot(want, want).min(1.0));
             assert!(hits.iter().all(|h| self.model.contains_key(&h.id)));
         }
     }
@@ -236,7 +236,11 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
             let effects = apply(&state, index, put(&[("target".to_owned(), next.clone())])).effects;
             assert_eq!(effects, [PutEffect::Replaced as i32]);
-            assert_eq!(state.search(UID, &next, 1, false).unwrap()[0].score, dot(&next, &next), "the one before");
+            assert_eq!(
+                state.search(UID, &next, 1, false).unwrap()[0].score,
+                dot(&next, &next).min(1.0),
+                "the one before"
+            );
         }
         stop.store(true, std::sync::atomic::Ordering::Relaxed);
     });

@@ -11,6 +11,7 @@ use omma_index::{AllowList, Candidate, IndexError, LiveIndex, SearchOptions};
 use parking_lot::RwLock;
 
 use super::persist::keys::RecordKey;
+use crate::memory::Memory;
 
 /// The late keys of living records, in both directions.
 #[derive(Default)]
@@ -77,6 +78,11 @@ impl VectorIndex {
             selected.filter(|_| has_late_keys).map(|records| Allowed { of: self, records, keys: OnceLock::new() });
         let allowed = translated.as_ref().map(|keys| keys as &dyn AllowList).or(selected.map(|s| s as &dyn AllowList));
         self.index.search_with(query, &SearchOptions { allowed, ..options })
+    }
+
+    /// Changes over to codes if the index is large, or while there is still room for that in a node that is filling up.
+    pub(super) fn shorten_if_due(&self, memory: &Memory) {
+        if memory.is_half_full() { self.index.shorten_early() } else { self.index.shorten_if_large() }
     }
 
     /// Approximate memory, in bytes.

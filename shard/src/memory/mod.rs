@@ -70,6 +70,11 @@ impl Memory {
         self.usage().map(|usage| usage.total)
     }
 
+    /// Whether less is free than this process has taken.
+    pub(crate) fn is_half_full(&self) -> bool {
+        self.usage().is_some_and(|usage| usage.tightest.free < usage.taken)
+    }
+
     /// Checks whether new images may be stored.
     pub(crate) fn check_for_images(&self) -> Result<(), MemoryFull> {
         self.usage().map_or(Ok(()), |usage| check(usage, reserve(usage)))

@@ -10,6 +10,8 @@ use crate::rows::Rows;
 /// The fewest and the most rows whose mean becomes the centre of the codes. A poor centre doubles their errors.
 const MIN_ROWS: usize = 128;
 const SAMPLE: usize = 10_000;
+/// An early changeover comes at this fraction of the usual size.
+const EARLY: usize = 32;
 
 /// The rows that a search of codes keeps, and the candidates that it returns beyond `k`, where another one would keep `ef`.
 pub(super) fn search_size(k: usize, ef: usize) -> (usize, usize) {
@@ -25,12 +27,21 @@ impl LiveIndex {
     /// Changes over to codes if that is due, which takes seconds. [`LiveIndex::link`] calls this, and so must a caller that
     /// inserts much without it.
     pub fn shorten_if_large(&self) {
+        self.shorten_if_it_saves(self.config.codes_above_bytes);
+    }
+
+    /// As [`LiveIndex::shorten_if_large`], but much sooner: for a process whose memory is getting short.
+    pub fn shorten_early(&self) {
+        self.shorten_if_it_saves(self.config.codes_above_bytes / EARLY);
+    }
+
+    fn shorten_if_it_saves(&self, bytes: usize) {
         // During a rebuild it has to wait.
         let Some(_successor) = self.successor.try_lock() else { return };
         let (old, layout) = (self.parts(), self.config.layout());
         let saved = layout.row_bytes().saturating_sub(layout.of_codes(code_bytes(layout.dimension)).row_bytes());
         let rows = rows_of(&old);
-        if rows < MIN_ROWS || rows * saved < self.config.codes_above_bytes || self.has_codes() {
+        if rows < MIN_ROWS || rows * saved < bytes || self.has_codes() {
             return;
         }
         let no_rows = Rows::of_codes(layout, Arc::new(Quantiser::new(centre(&old, layout.dimension))));

@@ -19,12 +19,20 @@ type Db = sled::Db<LEAF_FANOUT>;
 /// Entries per leaf. A change of one entry rewrites its leaf. Part of the format.
 const LEAF_FANOUT: usize = 16;
 /// Bytes of a part per entry. sled keeps 512 leaves in memory, however small its cache. Smaller ones are slow to write.
-const CHUNK: usize = 32 << 10;
+const CHUNK: usize = 8 << 10;
+const KEPT_BYTES: usize = 512 * LEAF_FANOUT * CHUNK;
+/// sled keeps what it has not flushed in memory.
+const CHUNKS_PER_FLUSH: u32 = 1024;
 const CACHE_BYTES: usize = 8 << 20;
 /// zstd's level. Embeddings hardly compress, and higher levels take longer.
 const COMPRESSION_LEVEL: i32 = -7;
 /// sled's folder of large files, which opening a store does not change.
 const LARGE: &str = "slabs";
+
+/// The most memory that writing parts of so many `bytes` takes.
+pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
+    bytes.min(KEPT_BYTES) + bytes.min(CHUNKS_PER_FLUSH as usize * CHUNK)
+}
 
 /// Writes so many `parts` into `folder`, which must not exist; they are on disk when this returns. `fill` writes one part, in
 /// large pieces. It gets the last number first.
@@ -57,8 +65,6 @@ struct PartWriter<'a> {
 
 impl Write for PartWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
-        /// sled keeps what it has not flushed in memory.
-        const CHUNKS_PER_FLUSH: u32 = 1024;
         let chunk = &bytes[..bytes.len().min(CHUNK)];
         self.db.insert(key(self.part, self.chunks), chunk)?;
         self.chunks += 1;

@@ -29,9 +29,11 @@ const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// Wait after a failure, so that a full disk is not retried all the time.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
-/// Rebuilds that take more memory run one at a time in a process.
-const SMALL_REBUILD_BYTES: usize = 16 << 20;
+/// Rebuilds that take more memory run one at a time in a process, and so do such checkpoints: all groups of a node gain and lose
+/// their images at the same time.
+const SMALL_WORK_BYTES: usize = 16 << 20;
 static LARGE_REBUILD: Mutex<()> = Mutex::new(());
+static LARGE_CHECKPOINT: Mutex<()> = Mutex::new(());
 
 /// The maintenance thread, which ends when this is dropped.
 pub(in crate::images) struct Maintenance {
@@ -117,6 +119,7 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     for collection in data.collections.all_live() {
         let mut is_busy = false;
         for vector in collection.all_vectors() {
+            vector.shorten_if_due(&data.config.memory);
             // Once all are linked, checks whether later images have disconnected earlier ones.
             is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
         }
@@ -156,9 +159,8 @@ fn rebuild_and_checkpoint(
     is_busy: bool,
 ) -> Result<(), StateError> {
     for vector in collection.all_vectors().iter().filter(|vector| vector.index.needs_rebuild()) {
-        // All groups of a node lose their images at the same time, and must not all hold a part twice.
         let bytes = vector.index.rebuild_bytes();
-        let turn = (bytes > SMALL_REBUILD_BYTES).then(|| LARGE_REBUILD.try_lock());
+        let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_REBUILD.try_lock());
         let memory = data.config.memory.check_for_work(bytes);
         if matches!(turn, Some(None)) || schedule.waits("rebuilds", state.group, memory) {
             continue;
@@ -182,8 +184,10 @@ fn rebuild_and_checkpoint(
     }
     // A graph takes more memory than disk space.
     let disk_space = data.config.disk_space.check_for_file(collection.memory_bytes()).map_err(|why| why.to_string());
-    let memory = data.config.memory.check_for_work(collection.checkpoint_bytes()).map_err(|why| why.to_string());
-    if schedule.waits("checkpoints", state.group, disk_space.and(memory)) {
+    let bytes = collection.checkpoint_bytes();
+    let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_CHECKPOINT.try_lock());
+    let memory = data.config.memory.check_for_work(bytes).map_err(|why| why.to_string());
+    if matches!(turn, Some(None)) || schedule.waits("checkpoints", state.group, disk_space.and(memory)) {
         return Ok(());
     }
     graphs::write_checkpoint(state, data, collection)

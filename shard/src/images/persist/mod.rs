@@ -2,7 +2,7 @@
 //! [`maintenance`] writes checkpoints and reclaims space in the background.
 
 pub(super) mod checkpoint;
-mod checkpoint_store;
+pub(super) mod checkpoint_store;
 mod compaction;
 pub(super) mod embeddings;
 mod graphs;

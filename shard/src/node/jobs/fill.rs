@@ -52,7 +52,7 @@ impl Step<'_> {
         if !thumbnails.is_empty() {
             // These hold if the step fails.
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
-            self.node.check_can_store(self.shard, uid)?;
+            self.node.check_can_store(self.shard, uid, Deadline::after(Duration::ZERO)).await?;
             let turn = self.turns.fills.acquire().await;
             let embeddings = self.encode(&thumbnails, &filled).await;
             drop(turn);
