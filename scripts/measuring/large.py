@@ -1,5 +1,6 @@
 """Measures Omma alone where the other engines take too long: millions of vectors, their replacement, and many shard groups."""
 
+import contextlib
 import json
 import subprocess
 import threading
@@ -53,9 +54,11 @@ def watch_peak(cluster):
     peak = [0]
 
     def watch():
-        while all(server.process for server in cluster.servers()):
-            peak[0] = max(peak[0], cluster.resident_bytes("RssAnon"))
-            time.sleep(0.1)
+        # It ends with the first kill.
+        with contextlib.suppress(AttributeError, IndexError, OSError):
+            while True:
+                peak[0] = max(peak[0], cluster.resident_bytes("RssAnon"))
+                time.sleep(0.1)
 
     threading.Thread(target=watch, daemon=True).start()
     return peak

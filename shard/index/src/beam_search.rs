@@ -58,6 +58,11 @@ impl BestRows {
         }
     }
 
+    /// Best first.
+    pub(super) fn into_sorted(self) -> Vec<Scored> {
+        self.heap.into_sorted_vec().into_iter().map(|scored| scored.0).collect()
+    }
+
     /// In no order.
     pub(super) fn into_rows(self) -> impl Iterator<Item = usize> {
         self.heap.into_iter().map(|scored| scored.0.row())
@@ -122,6 +127,19 @@ impl BeamSearch<'_> {
         &self,
         extra_links: &HashMap<u32, Vec<u32>>,
         entries: Vec<usize>,
+        more: impl FnMut() -> Option<Vec<usize>>,
+    ) -> Option<BestRows> {
+        let extra = |row: usize| extra_links.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize);
+        let prepare = |row: usize| prefetch(self.view.links(row));
+        self.follow(|row| self.view.neighbours(row).chain(extra(row)), prepare, entries, more)
+    }
+
+    /// As [`BeamSearch::run`], over any `links`. Calls `prepare` with the rows whose links it may soon ask for.
+    pub(super) fn follow<Links: Iterator<Item = usize>>(
+        &self,
+        links: impl Fn(usize) -> Links,
+        prepare: impl Fn(usize),
+        entries: Vec<usize>,
         mut more: impl FnMut() -> Option<Vec<usize>>,
     ) -> Option<BestRows> {
         let (mut visited, mut best, mut rejected) = (Visited::new(self.view.len()), BestRows::new(self.ef), 0);
@@ -136,7 +154,7 @@ impl BeamSearch<'_> {
                 if !best.wants(scored) {
                     return;
                 }
-                prefetch(self.view.links(scored.row()));
+                prepare(scored.row());
                 candidates.push(scored);
                 if self.accept.is_none_or(|accept| accept(scored.row())) {
                     best.offer(scored);
@@ -152,8 +170,7 @@ impl BeamSearch<'_> {
                 begin_at(rows, &mut visited, &mut near);
                 continue;
             };
-            let extra = extra_links.get(&(next.row() as u32)).into_iter().flatten().map(|row| *row as usize);
-            for row in self.view.neighbours(next.row()).chain(extra) {
+            for row in links(next.row()) {
                 // The link may be newer than this view.
                 if row < self.view.len() && visited.insert(row) {
                     self.view.prefetch(row);

@@ -13,6 +13,8 @@ use super::rows::View;
 
 /// Candidates of a quick search, which is enough to reach nearly every row.
 pub(super) const QUICK_EF: usize = 24;
+/// Repair links that lead to a row.
+const LINKS: usize = 3;
 /// Cosine of nearly equal rows, such as frames of a film.
 const NEARLY_EQUAL: f32 = 0.995;
 
@@ -23,6 +25,8 @@ pub(super) struct RepairLinks {
     pub(super) links: HashMap<u32, Vec<u32>>,
     /// Each search also begins at these: no other row near them can be reached.
     entry_points: Vec<u32>,
+    /// The number of both.
+    pub(super) count: usize,
 }
 
 impl RepairLinks {
@@ -118,11 +122,12 @@ impl Graph {
             return;
         }
         let mut extra = self.extra.write();
-        let RepairLinks { links, entry_points } = Arc::make_mut(&mut extra);
+        let RepairLinks { links, entry_points, count } = Arc::make_mut(&mut extra);
         for (from, to) in pairs {
             let rows = if from == to { &mut *entry_points } else { links.entry(from).or_default() };
             if !rows.contains(&to) {
                 rows.push(to);
+                *count += 1;
             }
         }
     }
@@ -148,7 +153,7 @@ impl Graph {
         let mut unlinked = self.upper.read().unlinked.clone();
         // Read after `unlinked`: a row is in either until links lead to it.
         let extra = self.extra();
-        let mut entries = self.entries(walk, &extra);
+        let mut entries = self.entries(walk, &extra, true);
         entries.extend(&unlinked.rows);
         walk.run(&extra.links, entries, || {
             fence(Ordering::Acquire);
@@ -157,25 +162,30 @@ impl Graph {
         })
     }
 
-    /// The permanent entry points.
-    fn entries(&self, walk: &BeamSearch<'_>, extra: &RepairLinks) -> Vec<usize> {
+    /// The permanent entry points. A `wide` search of codes has more of them.
+    fn entries(&self, walk: &BeamSearch<'_>, extra: &RepairLinks, wide: bool) -> Vec<usize> {
         let upper = self.upper.read();
         let entry = upper.entry.filter(|row| *row < walk.view.len()).map(|entry| upper.descend(walk, entry));
-        entry.into_iter().chain(extra.entry_points.iter().map(|row| *row as usize)).collect()
+        let more =
+            entry.filter(|_| wide && walk.view.quantiser().is_some()).map(|entry| upper.search_lowest(walk, entry));
+        entry
+            .into_iter()
+            .chain(more.into_iter().flatten())
+            .chain(extra.entry_points.iter().map(|row| *row as usize))
+            .collect()
     }
 
     /// `None` if a search for a row's own embedding finds the row, or only rows that are equally near. Otherwise the [`RepairLinks::pairs`] that
     /// are missing: links from the nearest rows that it finds, or an entry point if later searches might not visit these.
     pub(super) fn repair_links_for(&self, view: &View, row: usize, ef: usize) -> Option<Vec<(u32, u32)>> {
-        const LINKS: usize = 3;
         let query = Query::of_row(view, row);
         let own = query.score(&view.row(row));
         // Rejecting the row ends the search as soon as it finds it.
         let is_other = |other: usize| other != row;
         let (extra, mut quick, mut found) = (self.extra(), Vec::new(), Vec::new());
-        for ef in [QUICK_EF.min(ef), ef] {
+        for (ef, wide) in [(QUICK_EF.min(ef), false), (ef, true)] {
             let walk = BeamSearch { view, query: &query, ef, accept: Some(&is_other), max_rejected: 0 };
-            let best = walk.run(&extra.links, self.entries(&walk, &extra), || None)?;
+            let best = walk.run(&extra.links, self.entries(&walk, &extra, wide), || None)?;
             let rows = best.into_rows().map(|other| Scored::new(other, query.score(&view.row(other))));
             quick = std::mem::replace(&mut found, rows.collect());
             // The tolerance covers rounding.
@@ -190,7 +200,7 @@ impl Graph {
         let can_link = found.len() == ef
             && distance(0) > (1.0 - NEARLY_EQUAL) * own
             && distance(ef - 1) > 1.2 * distance(LINKS)
-            && found.iter().take(LINKS).any(|from| quick.contains(from))
+            && (view.quantiser().is_some() || found.iter().take(LINKS).any(|from| quick.contains(from)))
             && view.neighbours(row).all(|other| own - query.score(&view.row(other)) >= distance(0));
         let from = if can_link { found.iter().take(LINKS).map(|from| from.row()).collect() } else { vec![row] };
         Some(from.into_iter().map(|from| (from as u32, row as u32)).collect())
@@ -215,16 +225,23 @@ impl Graph {
         false
     }
 
-    /// Finds another row of the graph with exactly the same embedding.
-    pub(super) fn original_of(&self, view: &View, row: usize) -> Option<usize> {
+    /// The rows of the graph that a quick search finds nearest to another row, best first.
+    pub(super) fn nearest_to(&self, view: &View, row: usize) -> Vec<Scored> {
         let query = Query::of_row(view, row);
         let walk = BeamSearch { view, query: &query, ef: QUICK_EF, accept: None, max_rejected: usize::MAX };
-        let (found, wanted) = (self.search(&walk)?, view.row(row));
-        let same = |other: &usize| {
-            let other = view.row(*other);
-            (other.high, other.low, other.scales) == (wanted.high, wanted.low, wanted.scales)
-        };
-        found.into_rows().filter(|found| *found != row).find(same)
+        let mut found = self.search(&walk).map(BestRows::into_sorted).unwrap_or_default();
+        found.retain(|found| found.row() != row);
+        found
+    }
+
+    /// The links that a new row lacks, if usearch has missed its `nearest` rows and put it elsewhere. Only a search that goes astray
+    /// in the same way would find it there.
+    pub(super) fn links_to_stray(view: &View, row: usize, nearest: &[Scored]) -> Vec<(u32, u32)> {
+        let Some(least) = nearest.get(LINKS) else { return Vec::new() };
+        if view.neighbours(row).any(|other| view.dot_of_rows(row, other) >= least.score()) {
+            return Vec::new();
+        }
+        nearest[..LINKS].iter().map(|from| (from.row() as u32, row as u32)).collect()
     }
 
     /// Approximate memory without the rows, in bytes.
@@ -237,6 +254,15 @@ impl Graph {
 }
 
 impl UpperLevels {
+    /// The best rows of the lowest of these levels. Among large clusters that are all about equally far apart, a greedy descent often
+    /// ends in the wrong one, and no link of the ground level leads out of that. Here the clusters are still small.
+    fn search_lowest(&self, walk: &BeamSearch<'_>, entry: usize) -> Vec<usize> {
+        let Some(level) = self.levels.first() else { return Vec::new() };
+        let links = |row: usize| level.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize);
+        let walk = BeamSearch { ef: (walk.ef / 2).clamp(48, 128), accept: None, ..*walk };
+        walk.follow(links, drop, vec![entry], || None).into_iter().flat_map(BestRows::into_rows).collect()
+    }
+
     /// Descends greedily through the upper levels, and returns the row at which the search of the ground level begins.
     fn descend(&self, walk: &BeamSearch<'_>, entry: usize) -> usize {
         let mut best = walk.estimate(entry);

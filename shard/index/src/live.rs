@@ -187,7 +187,7 @@ impl LiveIndex {
             graph,
             unindexed: rows_of(&parts).saturating_sub(graph),
             removed: parts.iter().map(|part| part.rows.removed()).sum(),
-            extra_links: parts.iter().map(|part| part.graph.extra().pairs().count()).sum(),
+            extra_links: parts.iter().map(|part| part.graph.extra().count).sum(),
             parts: parts.len(),
             watermark: watermark(without_gap(&parts)),
         }

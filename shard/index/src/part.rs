@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use parking_lot::Mutex;
 
+use super::beam_search::Scored;
 use super::builder::{Builder, in_parallel};
 use super::graph::Graph;
 use super::rows::{Rows, View};
@@ -96,8 +97,16 @@ impl Part {
             let work = activity::ThrottleGuard::begin(self.config.threads);
             let (threads, last) = (work.threads, (first + BATCH).min(end));
             let living: Vec<usize> = (first..last).filter(|row| !view.is_removed(*row)).collect();
-            let new = self.without_duplicates(&view, living, threads)?;
+            let nearest = in_parallel(&living, threads, |rows| {
+                Ok(rows.iter().map(|row| (*row, self.graph.nearest_to(&view, *row))).collect::<Vec<_>>())
+            })?;
+            let nearest = self.without_duplicates(&view, nearest.concat());
+            let new: Vec<usize> = nearest.iter().map(|(row, _)| *row).collect();
             let removed = builder.insert(&view, &new, threads, &self.graph)?;
+            if view.quantiser().is_some() {
+                let links = nearest.iter().flat_map(|(row, nearest)| Graph::links_to_stray(&view, *row, nearest));
+                self.graph.add_extra(links.collect::<Vec<_>>());
+            }
             self.ensure_reachable(&view, &new, threads)?;
             let cut_off = in_parallel(&removed, threads, |links| {
                 let cut_off =
@@ -143,24 +152,20 @@ impl Part {
         // Fibonacci hashing.
         let random = ((end as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize;
         let extra = self.graph.extra();
-        let targets: Vec<usize> = extra.links.values().flatten().map(|row| *row as usize).collect();
-        let some = |all: usize| {
-            let step = (all / count).max(1);
-            (random % step..all).step_by(step)
-        };
-        nodes(view, some(end).chain(some(targets.len()).map(|i| targets[i])))
+        let step = |all: usize| (all / count).max(1);
+        let (of_rows, of_links) = (step(end), step(extra.links.len()));
+        let targets = extra.links.values().skip(random % of_links).step_by(of_links).flatten();
+        nodes(view, (random % of_rows..end).step_by(of_rows).chain(targets.map(|row| *row as usize)))
     }
 
-    /// Records exact duplicates of earlier rows, and returns the other rows.
-    fn without_duplicates(&self, view: &View, rows: Vec<usize>, threads: usize) -> Result<Vec<usize>, IndexError> {
-        let originals = in_parallel(&rows, threads, |rows| {
-            Ok(rows.iter().map(|row| self.graph.original_of(view, *row)).collect::<Vec<_>>())
-        })?;
+    /// Records exact duplicates of earlier rows, and returns the other rows. Each comes with the nearest rows of the graph.
+    fn without_duplicates(&self, view: &View, rows: Vec<(usize, Vec<Scored>)>) -> Vec<(usize, Vec<Scored>)> {
         // Duplicates within this batch are not in the graph yet.
         let mut batch: HashMap<(&[i8], u32), usize> = HashMap::new();
         let mut new = Vec::with_capacity(rows.len());
-        for (row, original) in rows.iter().copied().zip(originals.into_iter().flatten()) {
+        for (row, nearest) in rows {
             let stored = view.row(row);
+            let original = nearest.iter().map(|near| near.row()).find(|near| view.row(*near) == stored);
             let original = original.or_else(|| {
                 let first = *batch.entry((stored.high, stored.scales.whole.to_bits())).or_insert(row);
                 (first != row && view.row(first).low == stored.low).then_some(first)
@@ -174,10 +179,10 @@ impl Part {
                         known.push(row as u32);
                     }
                 }
-                None => new.push(row),
+                None => new.push((row, nearest)),
             }
         }
-        Ok(new)
+        new
     }
 
     /// Makes searches reach those of `rows` that they miss, and returns the number of these.

@@ -22,7 +22,7 @@ const BLOCK_ROWS: usize = 1024;
 const SCALES_BYTES: usize = 2 * size_of::<f32>();
 
 /// A stored embedding: its high bytes and perhaps its low ones, or in place of the high bytes its code.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Row<'a> {
     pub(super) high: &'a [i8],
     /// `None` if the index stores one byte per number.
