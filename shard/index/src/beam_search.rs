@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 
-use super::int8::prefetch;
 use super::query::Query;
 use super::rows::View;
 
@@ -113,6 +112,8 @@ pub(super) struct BeamSearch<'a> {
     pub(super) accept: Option<Accept<'a>>,
     /// The search gives up after more rejected rows than this.
     pub(super) max_rejected: usize,
+    /// Whether it leaves out the members of [lists](super::lists).
+    pub(super) only_nodes: bool,
 }
 
 impl BeamSearch<'_> {
@@ -130,8 +131,9 @@ impl BeamSearch<'_> {
         more: impl FnMut() -> Option<Vec<usize>>,
     ) -> Option<BestRows> {
         let extra = |row: usize| extra_links.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize);
-        let prepare = |row: usize| prefetch(self.view.links(row));
-        self.follow(|row| self.view.neighbours(row).chain(extra(row)), prepare, entries, more)
+        let list = |row: usize| self.view.list(row).filter(|row| !(self.only_nodes && self.view.is_member(*row)));
+        let links = |row: usize| self.view.neighbours(row).chain(list(row)).chain(extra(row));
+        self.follow(links, |row| self.view.prefetch_links(row), entries, more)
     }
 
     /// As [`BeamSearch::run`], over any `links`. Calls `prepare` with the rows whose links it may soon ask for.

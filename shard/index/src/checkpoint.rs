@@ -5,8 +5,8 @@
 //! A part: u64 number of rows, duplicates, extra links, verified rows. For each row its key (u64), two scales (f32), high bytes or code,
 //! low bytes. For each duplicate the rows (u32) of the original and of itself. For each of
 //! [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row the number (u8) of levels on which it has links, 0
-//! if it is not in the graph. For each of these levels, row by row, the number of links and the rows that they lead to (u32). Then the
-//! length (u64) and the bytes of [`Builder::save`].
+//! if it is not in the graph. For each of these levels, row by row, the number of links and the rows that they lead to (u32). For each
+//! row with a code, in the same way, the [list](super::lists) of a centre or the links of a member. Then the length (u64) and the bytes of [`Builder::save`].
 
 use std::io::{BufWriter, Read, Write};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::{IndexConfig, IndexError};
 
 const MAGIC: &[u8; 4] = b"OMIX";
 /// Earlier versions had another graph, or none of the extra links. Such an index is rebuilt from the records.
-const VERSION: u32 = 8;
+const VERSION: u32 = 9;
 /// The form of rows that are codes. That of others is 1 if they have low bytes, and else 0.
 const CODES: u32 = 2;
 /// Bytes of a row's key and scales.
@@ -70,12 +70,20 @@ pub(super) fn write_part(
             let mut links = graph.links(&view, row, usize::from(level));
             // After a failed insert some lead to rows that are not in the graph.
             links.retain(|to| levels.get(*to as usize).is_some_and(|levels| *levels > level));
-            [links.len() as u32].iter().chain(&links).try_for_each(|number| out.write_all(&number.to_le_bytes()))?;
+            write_rows(&links, out)?;
         }
+    }
+    for row in (0..levels.len()).filter(|_| view.quantiser().is_some()) {
+        let rows = view.neighbours(row).filter(|_| view.is_member(row)).chain(view.list(row));
+        write_rows(&rows.filter(|to| *to < levels.len()).map(|to| to as u32).collect::<Vec<_>>(), out)?;
     }
     let saved = builder.save(levels).map_err(std::io::Error::other)?;
     out.write_all(&(saved.len() as u64).to_le_bytes())?;
     out.write_all(&saved)
+}
+
+fn write_rows(rows: &[u32], out: &mut impl Write) -> std::io::Result<()> {
+    [rows.len() as u32].iter().chain(rows).try_for_each(|number| out.write_all(&number.to_le_bytes()))
 }
 
 /// Reads what [`write`] wrote.
@@ -124,6 +132,7 @@ fn read_part(input: &mut Input<impl Read>, config: &IndexConfig, rows: Rows) -> 
         graph.add_extra([pair()?]);
     }
     let levels = read_links(input, config.connectivity, &rows.view(), &graph)?;
+    read_lists(input, &rows.view())?;
     let (length, mut saved) = (input.large()?, Vec::new());
     // Reserved at once, as far as that is plausible: a vector that grows may take twice its size.
     saved.reserve_exact(length.min(count * 4 * layout.row_bytes()));
@@ -148,20 +157,14 @@ fn read_links(
     view: &View,
     graph: &Graph,
 ) -> Result<Vec<u8>, IndexError> {
-    let (mut levels, mut bytes) = (vec![0; view.len()], vec![0; 2 * connectivity * size_of::<u32>()]);
+    let (mut levels, mut bytes) = (vec![0; view.len()], Vec::new());
     input.0.read_exact(&mut levels).map_err(damaged)?;
     for (row, own_levels) in levels.iter().enumerate() {
         for level in 0..*own_levels {
-            let room = if level == 0 { 2 * connectivity } else { connectivity };
-            let count = input.small()? as usize;
-            if count > room {
-                return Err(damaged("a row with too many links"));
-            }
-            let links = &mut bytes[..count * size_of::<u32>()];
-            input.0.read_exact(links).map_err(damaged)?;
-            let links = links.as_chunks().0.iter().map(|link| u32::from_le_bytes(*link));
-            if !links.clone().all(|to| levels.get(to as usize).is_some_and(|levels| *levels > level)) {
-                return Err(damaged("a link to a row that is not on its level"));
+            let links = input.rows(if level == 0 { 2 * connectivity } else { connectivity }, &mut bytes)?;
+            let is_on_level = |to| levels.get(to as usize).is_some_and(|levels| *levels > level);
+            if view.is_member(row) || !links.clone().all(is_on_level) {
+                return Err(damaged("a link between rows that are not on its level"));
             }
             graph.link(view, row, usize::from(level), links);
         }
@@ -169,6 +172,18 @@ fn read_links(
     let highest = levels.iter().enumerate().filter(|(_, levels)| **levels > 0).max_by_key(|(_, levels)| **levels);
     highest.into_iter().for_each(|(row, _)| graph.set_entry_point(row));
     Ok(levels)
+}
+
+fn read_lists(input: &mut Input<impl Read>, view: &View) -> Result<(), IndexError> {
+    let mut bytes = Vec::new();
+    for row in (0..view.len()).filter(|_| view.quantiser().is_some()) {
+        let rows = input.rows(2 * view.layout.links, &mut bytes)?;
+        if rows.clone().any(|to| to as usize >= view.len()) {
+            return Err(damaged("a list with a row that does not exist"));
+        }
+        if view.is_member(row) { view.set_links(row, rows) } else { view.set_list(row, rows) }
+    }
+    Ok(())
 }
 
 /// `bytes` is a buffer of the row's size.
@@ -203,6 +218,18 @@ impl<R: Read> Input<R> {
 
     fn small(&mut self) -> Result<u32, IndexError> {
         self.array().map(u32::from_le_bytes)
+    }
+
+    /// What [`write_rows`] wrote, if these are `most` rows at most. `bytes` is a buffer.
+    fn rows<'a>(
+        &mut self,
+        most: usize,
+        bytes: &'a mut Vec<u8>,
+    ) -> Result<impl Iterator<Item = u32> + Clone + use<'a, R>, IndexError> {
+        let count = Some(self.small()? as usize).filter(|count| *count <= most);
+        bytes.resize(count.ok_or_else(|| damaged("a row with too many links"))? * size_of::<u32>(), 0);
+        self.0.read_exact(bytes).map_err(damaged)?;
+        Ok(bytes.as_chunks().0.iter().map(|row| u32::from_le_bytes(*row)))
     }
 
     fn large(&mut self) -> Result<usize, IndexError> {

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::RwLock;
 
 use super::beam_search::{BeamSearch, BestRows, Scored};
+use super::lists::{CENTRE_EF, MEMBER_EF};
 use super::query::Query;
 use super::rows::View;
 
@@ -44,7 +45,7 @@ pub(super) struct Graph {
     indexed_rows: AtomicUsize,
     upper: RwLock<UpperLevels>,
     extra: RwLock<Arc<RepairLinks>>,
-    /// Exact duplicates, by the first row with the same embedding. Only that one is a node: hundreds of equal nodes would link to each
+    /// Exact duplicates, by one row with the same embedding. Only that one is a node: hundreds of equal nodes would link to each
     /// other only, and cut off the rest.
     pub(super) copies: RwLock<HashMap<u32, Vec<u32>>>,
 }
@@ -68,12 +69,6 @@ struct Unlinked {
 }
 
 impl Graph {
-    /// The same graph, for other rows with the same numbers and links. Nothing may be inserted meanwhile.
-    pub(super) fn copy(&self) -> Self {
-        let (upper, copies) = (self.upper.read().clone().into(), self.copies.read().clone().into());
-        Self { indexed_rows: self.indexed_rows().into(), upper, extra: self.extra().into(), copies }
-    }
-
     pub(super) fn indexed_rows(&self) -> usize {
         self.indexed_rows.load(Ordering::Acquire)
     }
@@ -184,7 +179,8 @@ impl Graph {
         let is_other = |other: usize| other != row;
         let (extra, mut quick, mut found) = (self.extra(), Vec::new(), Vec::new());
         for (ef, wide) in [(QUICK_EF.min(ef), false), (ef, true)] {
-            let walk = BeamSearch { view, query: &query, ef, accept: Some(&is_other), max_rejected: 0 };
+            let walk =
+                BeamSearch { view, query: &query, ef, accept: Some(&is_other), max_rejected: 0, only_nodes: false };
             let best = walk.run(&extra.links, self.entries(&walk, &extra, wide), || None)?;
             let rows = best.into_rows().map(|other| Scored::new(other, query.score(&view.row(other))));
             quick = std::mem::replace(&mut found, rows.collect());
@@ -202,7 +198,10 @@ impl Graph {
             && distance(ef - 1) > 1.2 * distance(LINKS)
             && (view.quantiser().is_some() || found.iter().take(LINKS).any(|from| quick.contains(from)))
             && view.neighbours(row).all(|other| own - query.score(&view.row(other)) >= distance(0));
-        let from = if can_link { found.iter().take(LINKS).map(|from| from.row()).collect() } else { vec![row] };
+        // Centres have room for them in their lists.
+        let nodes = found.iter().map(|from| from.row()).filter(|from| can_link && !view.is_member(*from));
+        let mut from: Vec<usize> = nodes.take(LINKS).collect();
+        from.extend(from.is_empty().then_some(row));
         Some(from.into_iter().map(|from| (from as u32, row as u32)).collect())
     }
 
@@ -225,23 +224,14 @@ impl Graph {
         false
     }
 
-    /// The rows of the graph that a quick search finds nearest to another row, best first.
+    /// The rows of the graph that a quick search finds nearest to another row, best first. For a member these are centres.
     pub(super) fn nearest_to(&self, view: &View, row: usize) -> Vec<Scored> {
-        let query = Query::of_row(view, row);
-        let walk = BeamSearch { view, query: &query, ef: QUICK_EF, accept: None, max_rejected: usize::MAX };
+        let (query, only_nodes) = (Query::of_row(view, row), view.is_member(row));
+        let ef = view.quantiser().map_or(QUICK_EF, |_| if only_nodes { MEMBER_EF } else { CENTRE_EF });
+        let walk = BeamSearch { view, query: &query, ef, accept: None, max_rejected: usize::MAX, only_nodes };
         let mut found = self.search(&walk).map(BestRows::into_sorted).unwrap_or_default();
-        found.retain(|found| found.row() != row);
+        found.retain(|found| found.row() != row && !(only_nodes && view.is_member(found.row())));
         found
-    }
-
-    /// The links that a new row lacks, if usearch has missed its `nearest` rows and put it elsewhere. Only a search that goes astray
-    /// in the same way would find it there.
-    pub(super) fn links_to_stray(view: &View, row: usize, nearest: &[Scored]) -> Vec<(u32, u32)> {
-        let Some(least) = nearest.get(LINKS) else { return Vec::new() };
-        if view.neighbours(row).any(|other| view.dot_of_rows(row, other) >= least.score()) {
-            return Vec::new();
-        }
-        nearest[..LINKS].iter().map(|from| (from.row() as u32, row as u32)).collect()
     }
 
     /// Approximate memory without the rows, in bytes.
@@ -259,7 +249,7 @@ impl UpperLevels {
     fn search_lowest(&self, walk: &BeamSearch<'_>, entry: usize) -> Vec<usize> {
         let Some(level) = self.levels.first() else { return Vec::new() };
         let links = |row: usize| level.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize);
-        let walk = BeamSearch { ef: (walk.ef / 2).clamp(48, 128), accept: None, ..*walk };
+        let walk = BeamSearch { ef: (walk.ef / 2).clamp(32, 128), accept: None, ..*walk };
         walk.follow(links, drop, vec![entry], || None).into_iter().flat_map(BestRows::into_rows).collect()
     }
 

@@ -26,6 +26,7 @@ mod graph;
 mod hamming;
 #[allow(unsafe_code)]
 mod int8;
+mod lists;
 mod live;
 #[allow(unsafe_code)]
 mod memory;

@@ -11,7 +11,7 @@ mod shorten;
 
 use std::io::{Read, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
@@ -55,6 +55,8 @@ pub struct LiveIndex {
     parts: RwLock<Parts>,
     /// Number of removals. A search compares it to notice removals while it ran.
     removals: AtomicU64,
+    /// Rows that had a graph before the changeover to codes, less half of those that have got one since.
+    linked_before: AtomicUsize,
     /// Held while graphs are extended, exported or replaced.
     worker: Mutex<()>,
     /// Held while the replacement of parts is made.
@@ -78,7 +80,14 @@ impl LiveIndex {
 
     fn of(config: IndexConfig, parts: Vec<Arc<Part>>) -> Self {
         let (parts, removals) = (RwLock::new(Arc::new(parts)), AtomicU64::new(0));
-        Self { config, parts, removals, worker: Mutex::new(()), successor: Mutex::new(()) }
+        Self {
+            config,
+            parts,
+            removals,
+            linked_before: AtomicUsize::new(0),
+            worker: Mutex::new(()),
+            successor: Mutex::new(()),
+        }
     }
 
     /// The configuration.
@@ -144,6 +153,8 @@ impl LiveIndex {
                 part.seal();
             }
         }
+        let before = self.linked_before.load(Ordering::Relaxed);
+        self.linked_before.store(before.saturating_sub(linked.div_ceil(2)), Ordering::Relaxed);
         Ok(linked)
     }
 
@@ -165,7 +176,7 @@ impl LiveIndex {
 
     /// Approximate memory that [`LiveIndex::export`] would take besides that of the index, in bytes: the engine's file.
     pub fn export_bytes(&self) -> usize {
-        self.parts().last().map_or(0, |last| last.graph.indexed_rows() * last.rows.layout.engine_bytes() / 4 * 3)
+        self.parts().last().map_or(0, |last| last.graph.indexed_rows() * last.rows.engine_bytes() / 4 * 3)
     }
 
     /// Whether this key was removed but still takes memory, also in exports.
@@ -177,6 +188,12 @@ impl LiveIndex {
     /// Number of vectors that wait for a graph.
     pub fn unindexed(&self) -> usize {
         self.parts().iter().map(|part| part.unindexed()).sum()
+    }
+
+    /// As [`LiveIndex::unindexed`], for a caller that holds writes back while there are too many. The changeover to codes does not
+    /// raise it, and afterwards it falls half as fast: writes go on, and the graph catches up.
+    pub fn backlog(&self) -> usize {
+        self.unindexed().saturating_sub(self.linked_before.load(Ordering::Relaxed))
     }
 
     /// Current sizes.

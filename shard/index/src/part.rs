@@ -10,7 +10,7 @@ use super::beam_search::Scored;
 use super::builder::{Builder, in_parallel};
 use super::graph::Graph;
 use super::rows::{Rows, View};
-use super::{IndexConfig, IndexError, activity, checkpoint};
+use super::{IndexConfig, IndexError, activity, checkpoint, lists};
 
 /// Rows that are inserted into the graph at once.
 const BATCH: usize = 64;
@@ -62,22 +62,9 @@ impl Part {
         self.rows.len().saturating_sub(indexed)
     }
 
-    /// Frees what only inserts need, which is nearly half of the memory of codes. None may follow.
+    /// Frees what only inserts need. None may follow.
     pub(super) fn seal(&self) {
         self.builder.lock().discard_engine();
-    }
-
-    /// Hands the graph on to `rows`, which have the same numbers and keys as these. Nothing may be inserted into it afterwards.
-    pub(super) fn hand_on(&self, rows: Rows) -> Self {
-        let builder = std::mem::replace(&mut *self.builder.lock(), Builder::new(&self.config));
-        let (old, new) = (self.rows.view(), rows.view());
-        for row in 0..old.len() {
-            new.set_links(row, old.neighbours(row).map(|to| to as u32));
-            if old.is_removed(row) {
-                rows.remove(old.key(row));
-            }
-        }
-        Self::of(&self.config, rows, self.graph.copy(), builder, self.checked.lock().last_pass_rows)
     }
 
     /// Writes the rows that the graph covers. Waits for inserts into the graph.
@@ -96,32 +83,60 @@ impl Part {
         for first in (from..end).step_by(BATCH) {
             let work = activity::ThrottleGuard::begin(self.config.threads);
             let (threads, last) = (work.threads, (first + BATCH).min(end));
-            let living: Vec<usize> = (first..last).filter(|row| !view.is_removed(*row)).collect();
-            let nearest = in_parallel(&living, threads, |rows| {
-                Ok(rows.iter().map(|row| (*row, self.graph.nearest_to(&view, *row))).collect::<Vec<_>>())
-            })?;
-            let nearest = self.without_duplicates(&view, nearest.concat());
-            let new: Vec<usize> = nearest.iter().map(|(row, _)| *row).collect();
-            let removed = builder.insert(&view, &new, threads, &self.graph)?;
-            if view.quantiser().is_some() {
-                let links = nearest.iter().flat_map(|(row, nearest)| Graph::links_to_stray(&view, *row, nearest));
-                self.graph.add_extra(links.collect::<Vec<_>>());
-            }
-            self.ensure_reachable(&view, &new, threads)?;
-            let cut_off = in_parallel(&removed, threads, |links| {
-                let cut_off =
-                    links.iter().filter(|(from, to)| !view.is_removed(*to) && !Graph::leads_to(&view, *from, *to));
-                Ok(cut_off.map(|(_, to)| *to).collect::<Vec<_>>())
-            })?;
-            self.ensure_reachable(&view, &cut_off.concat(), threads)?;
-            self.graph.set_temporary_entry_points(Vec::new());
+            let living = (first..last).filter(|row| !view.is_removed(*row));
+            let (members, nodes): (Vec<usize>, Vec<usize>) = living.partition(|row| view.is_member(*row));
+            self.insert_nodes(&mut builder, &view, &nodes, threads)?;
+            self.insert_members(&view, &members, threads)?;
             self.graph.set_indexed_rows(last);
-            self.ensure_reachable(&view, &self.sample(&view, first, last - first), threads)?;
+            self.ensure_reachable(&view, &self.sample(&view, first, nodes.len().max(1)), threads)?;
         }
         if end < FEW_ROWS {
             builder.unload()?;
         }
         Ok(end - from)
+    }
+
+    fn insert_nodes(
+        &self,
+        builder: &mut Builder,
+        view: &View,
+        rows: &[usize],
+        threads: usize,
+    ) -> Result<(), IndexError> {
+        let nearest = self.with_nearest(view, rows, threads)?;
+        let new: Vec<usize> = nearest.iter().map(|(row, _)| *row).collect();
+        let removed = builder.insert(view, &new, threads, &self.graph)?;
+        if view.quantiser().is_some() {
+            nearest.iter().for_each(|(row, nearest)| lists::begin(view, *row, nearest));
+        }
+        self.ensure_reachable(view, &new, threads)?;
+        let cut_off = in_parallel(&removed, threads, |links| {
+            let cut_off = links.iter().filter(|(from, to)| !view.is_removed(*to) && !Graph::leads_to(view, *from, *to));
+            Ok(cut_off.map(|(_, to)| *to).collect::<Vec<_>>())
+        })?;
+        self.ensure_reachable(view, &cut_off.concat(), threads)?;
+        self.graph.set_temporary_entry_points(Vec::new());
+        Ok(())
+    }
+
+    fn insert_members(&self, view: &View, rows: &[usize], threads: usize) -> Result<(), IndexError> {
+        let mut nearest = self.with_nearest(view, rows, threads)?;
+        nearest.retain(|(row, nearest)| !lists::join(view, *row, nearest));
+        let left_out: Vec<usize> = nearest.into_iter().map(|(row, _)| row).collect();
+        self.ensure_reachable(view, &left_out, threads).map(drop)
+    }
+
+    /// Those of `rows` that are no duplicates, each with the nearest rows of the graph.
+    fn with_nearest(
+        &self,
+        view: &View,
+        rows: &[usize],
+        threads: usize,
+    ) -> Result<Vec<(usize, Vec<Scored>)>, IndexError> {
+        let nearest = in_parallel(rows, threads, |rows| {
+            Ok(rows.iter().map(|row| (*row, self.graph.nearest_to(view, *row))).collect::<Vec<_>>())
+        })?;
+        Ok(self.without_duplicates(view, nearest.concat()))
     }
 
     /// See [`LiveIndex::verify`](super::LiveIndex::verify).
@@ -158,7 +173,7 @@ impl Part {
         nodes(view, (random % of_rows..end).step_by(of_rows).chain(targets.map(|row| *row as usize)))
     }
 
-    /// Records exact duplicates of earlier rows, and returns the other rows. Each comes with the nearest rows of the graph.
+    /// Records exact duplicates of other rows, and returns the other rows. Each comes with the nearest rows of the graph.
     fn without_duplicates(&self, view: &View, rows: Vec<(usize, Vec<Scored>)>) -> Vec<(usize, Vec<Scored>)> {
         // Duplicates within this batch are not in the graph yet.
         let mut batch: HashMap<(&[i8], u32), usize> = HashMap::new();
@@ -174,9 +189,9 @@ impl Part {
                 Some(original) => {
                     let mut copies = self.graph.copies.write();
                     let known = copies.entry(original as u32).or_default();
-                    // Rows come in order, and after an error a second time.
-                    if known.last().is_none_or(|last| *last < row as u32) {
-                        known.push(row as u32);
+                    // After an error, rows come a second time.
+                    if let Err(at) = known.binary_search(&(row as u32)) {
+                        known.insert(at, row as u32);
                     }
                 }
                 None => new.push((row, nearest)),
@@ -192,14 +207,15 @@ impl Part {
             Ok(rows.iter().filter_map(|row| self.graph.repair_links_for(view, *row, ef)).collect::<Vec<_>>())
         })?;
         let missed = missed.concat();
-        self.graph.add_extra(missed.iter().flatten().copied());
+        let is_listed = |(from, to): &(u32, u32)| from != to && view.add_to_list(*from as usize, *to as usize);
+        self.graph.add_extra(missed.iter().flatten().copied().filter(|link| !is_listed(link)));
         Ok(missed.len())
     }
 
     /// Approximate memory, in bytes. That of the engine counts unless the part `is_sealed`, even while the engine is not loaded.
     pub(super) fn memory_bytes(&self, is_sealed: bool) -> usize {
         let layout = self.rows.layout;
-        let engine = if is_sealed { 1 } else { layout.engine_bytes() };
+        let engine = if is_sealed { 1 } else { self.rows.engine_bytes() };
         self.rows.len() * layout.row_bytes() + self.graph.indexed_rows() * engine + self.graph.memory_bytes()
     }
 }

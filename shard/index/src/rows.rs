@@ -1,6 +1,7 @@
 //! The embeddings of an index. Rows are appended and never move, so that searches read them without locks.
 
 mod find;
+mod links;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,12 +11,13 @@ use parking_lot::{Mutex, RwLock};
 
 use super::codes::Quantiser;
 use super::int8::prefetch;
+use super::lists::ROWS_PER_CENTRE;
 use super::memory::{WriteOnce, atomics};
 use super::quantize::{Scales, decode, encode};
 
 /// Rows of the first segment. Each next segment is twice as large: small collections take little memory, and most rows of large ones are
 /// in huge pages.
-const FIRST_SEGMENT_ROWS: usize = 4;
+const FIRST_SEGMENT_ROWS: usize = ROWS_PER_CENTRE;
 /// In a segment, the high bytes of at most so many rows alternate with their low bytes.
 const BLOCK_ROWS: usize = 1024;
 /// The scales, two f32, follow the high bytes of each row.
@@ -57,11 +59,6 @@ impl Layout {
         self.stride() * (1 + usize::from(self.low)) + size_of::<u64>() + self.links * size_of::<u32>()
     }
 
-    /// Bytes of a row in the graph engine, which has a second copy of the links, and two tables of nodes.
-    pub(super) fn engine_bytes(self) -> usize {
-        self.links * size_of::<u32>() + 70
-    }
-
     /// Position of a row's high bytes in its segment, in rows.
     #[inline]
     fn high(self, at: usize) -> usize {
@@ -92,7 +89,7 @@ struct Segment {
     /// Rows in a block: the distance of a row's low bytes from its high ones.
     block: usize,
     removed: Vec<AtomicU64>,
-    /// Links of each row on the ground level: row numbers plus one, then zeros.
+    /// See [`links`].
     links: Box<[AtomicU32]>,
 }
 
@@ -150,6 +147,11 @@ impl Rows {
     pub(super) fn of_codes(layout: Layout, quantiser: Arc<Quantiser>) -> Self {
         let layout = layout.of_codes(quantiser.bytes());
         Self { quantiser: Some(quantiser), ..Self::new(layout) }
+    }
+
+    /// Bytes for each row in the graph engine, which has a second copy of the links of nodes, and two tables of them.
+    pub(super) fn engine_bytes(&self) -> usize {
+        (self.layout.links * size_of::<u32>() + 70) / self.quantiser.as_ref().map_or(1, |_| ROWS_PER_CENTRE)
     }
 
     /// No rows yet, in the form of these.
@@ -342,37 +344,6 @@ impl View {
     pub(super) fn is_removed(&self, row: usize) -> bool {
         let (segment, at) = self.locate(row);
         segment.removed[at / 64].load(Ordering::Acquire) & (1 << (at % 64)) != 0
-    }
-
-    /// Links of a row on the ground level: row numbers plus one, then zeros.
-    #[inline]
-    pub(super) fn links(&self, row: usize) -> &[AtomicU32] {
-        let ((segment, at), links) = (self.locate(row), self.layout.links);
-        &segment.links[at * links..(at + 1) * links]
-    }
-
-    /// The rows that a row links to, on the ground level.
-    pub(super) fn neighbours(&self, row: usize) -> impl Iterator<Item = usize> {
-        let links = self.links(row).iter().map_while(|link| link.load(Ordering::Relaxed).checked_sub(1));
-        links.map(|row| row as usize)
-    }
-
-    /// Replaces the links of a row.
-    pub(super) fn set_links(&self, row: usize, rows: impl Iterator<Item = u32>) {
-        let links = self.links(row);
-        if links[0].load(Ordering::Relaxed) == 0 {
-            return links.iter().zip(rows).for_each(|(link, row)| link.store(row + 1, Ordering::Relaxed));
-        }
-        let mut new: Vec<u32> = rows.map(|row| row + 1).collect();
-        // Links that stay keep their places: a search that reads them meanwhile could miss one that moves.
-        for (place, link) in links.iter().enumerate().take(new.len()) {
-            let old = link.load(Ordering::Relaxed);
-            if let Some(at) = new.iter().position(|link| *link == old) {
-                new.swap(place, at);
-            }
-        }
-        let new = new.into_iter().chain(std::iter::repeat(0));
-        links.iter().zip(new).for_each(|(link, row)| link.store(row, Ordering::Relaxed));
     }
 }
 

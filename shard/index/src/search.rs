@@ -106,7 +106,7 @@ impl Search<'_> {
         let (graph, ef) = (&self.part.graph, self.size.ef.max(self.size.rows));
         let copies = graph.copies.read();
         if copies.is_empty() {
-            let found = graph.search(&BeamSearch { view, query, ef, accept, max_rejected })?;
+            let found = graph.search(&BeamSearch { view, query, ef, accept, max_rejected, only_nodes: false })?;
             return Some(found.into_rows().collect());
         }
         // A row also represents its duplicates, even after its own removal.
@@ -116,7 +116,8 @@ impl Search<'_> {
         };
         let accepted = |row: &usize| accept.is_none_or(|accept| accept(*row));
         let any = |row: usize| all(row).any(|row| accepted(&row));
-        let found = graph.search(&BeamSearch { view, query, ef, accept: Some(&any), max_rejected })?;
+        let found =
+            graph.search(&BeamSearch { view, query, ef, accept: Some(&any), max_rejected, only_nodes: false })?;
         // There may be thousands of duplicates.
         let some = |row| all(row).filter(accepted).take(self.size.rows);
         Some(found.into_rows().flat_map(some).collect())

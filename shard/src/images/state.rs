@@ -160,7 +160,7 @@ impl ImageState {
     /// Most images of a collection that one of its graphs does not have yet.
     pub fn unindexed(&self, uid: u64) -> usize {
         let vectors = self.data().collections.live(uid).map(|c| c.all_vectors()).unwrap_or_default();
-        vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
+        vectors.iter().map(|vector| vector.index.backlog()).max().unwrap_or(0)
     }
 
     /// A collection's named vectors and counts; `None` if this group's log has never named it.

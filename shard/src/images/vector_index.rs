@@ -80,8 +80,9 @@ impl VectorIndex {
         self.index.search_with(query, &SearchOptions { allowed, ..options })
     }
 
-    /// Changes over to codes if the index is large, or while there is still room for that in a node that is filling up.
-    pub(super) fn shorten_if_due(&self, memory: &Memory) {
+    /// Changes over to codes if the index is large, or while there is still room for that in a node that is filling up. Returns
+    /// whether it did.
+    pub(super) fn shorten_if_due(&self, memory: &Memory) -> bool {
         if memory.is_half_full() { self.index.shorten_early() } else { self.index.shorten_if_large() }
     }
 

@@ -24,9 +24,9 @@ impl LiveIndex {
     pub fn rebuild_bytes(&self) -> usize {
         let parts = self.parts();
         let living = |part: &Arc<Part>| part.rows.len().saturating_sub(part.rows.removed());
-        let layout = parts[0].rows.layout;
+        let rows = &parts[0].rows;
         parts[self.next_to_rebuild(&parts)].iter().map(living).sum::<usize>()
-            * (layout.row_bytes() + layout.engine_bytes())
+            * (rows.layout.row_bytes() + rows.engine_bytes())
     }
 
     fn next_to_rebuild(&self, parts: &[Arc<Part>]) -> Range<usize> {

@@ -1,6 +1,8 @@
-//! Replaces the embeddings of a large index by their codes, while it answers. The graph stays as it is.
+//! Replaces the embeddings of a large index by their codes, while it answers. Codes have another graph: until that is built,
+//! searches scan them, which takes a few milliseconds.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::{LiveIndex, rows_of};
 use crate::codes::{Quantiser, code_bytes};
@@ -15,7 +17,7 @@ const EARLY: usize = 32;
 
 /// The rows that a search of codes keeps, and the candidates that it returns beyond `k`, where another one would keep `ef`.
 pub(super) fn search_size(k: usize, ef: usize) -> (usize, usize) {
-    (2 * ef, (ef / 2).max(2 * k.min(500)))
+    (3 * ef, (ef / 2).max(2 * k.min(500)))
 }
 
 impl LiveIndex {
@@ -25,24 +27,24 @@ impl LiveIndex {
     }
 
     /// Changes over to codes if that is due, which takes seconds. [`LiveIndex::link`] calls this, and so must a caller that
-    /// inserts much without it.
-    pub fn shorten_if_large(&self) {
-        self.shorten_if_it_saves(self.config.codes_above_bytes);
+    /// inserts much without it. Returns whether it did.
+    pub fn shorten_if_large(&self) -> bool {
+        self.shorten_if_it_saves(self.config.codes_above_bytes)
     }
 
     /// As [`LiveIndex::shorten_if_large`], but much sooner: for a process whose memory is getting short.
-    pub fn shorten_early(&self) {
-        self.shorten_if_it_saves(self.config.codes_above_bytes / EARLY);
+    pub fn shorten_early(&self) -> bool {
+        self.shorten_if_it_saves(self.config.codes_above_bytes / EARLY)
     }
 
-    fn shorten_if_it_saves(&self, bytes: usize) {
+    fn shorten_if_it_saves(&self, bytes: usize) -> bool {
         // During a rebuild it has to wait.
-        let Some(_successor) = self.successor.try_lock() else { return };
+        let Some(_successor) = self.successor.try_lock() else { return false };
         let (old, layout) = (self.parts(), self.config.layout());
         let saved = layout.row_bytes().saturating_sub(layout.of_codes(code_bytes(layout.dimension)).row_bytes());
         let rows = rows_of(&old);
         if rows < MIN_ROWS || rows * saved < bytes || self.has_codes() {
-            return;
+            return false;
         }
         let no_rows = Rows::of_codes(layout, Arc::new(Quantiser::new(centre(&old, layout.dimension))));
         let mut new: Vec<Rows> = Vec::new();
@@ -57,8 +59,13 @@ impl LiveIndex {
         let (_worker, mut parts) = (self.worker.lock(), self.parts.write());
         // The write lock keeps inserts and removals out.
         catch_up(&parts);
-        *parts = Arc::new(parts.iter().zip(new).map(|(old, rows)| Arc::new(old.hand_on(rows))).collect());
+        for (view, new) in parts.iter().map(|part| part.rows.view()).zip(&new) {
+            (0..view.len()).filter(|row| view.is_removed(*row)).for_each(|row| new.remove(view.key(row)));
+        }
+        self.linked_before.store(parts.iter().map(|part| part.graph.indexed_rows()).sum(), Ordering::Relaxed);
+        *parts = Arc::new(new.into_iter().map(|rows| Arc::new(Part::new(&self.config, rows))).collect());
         tracing::info!(rows, "an index has become large, and keeps short codes from now on");
+        true
     }
 }
 

@@ -154,8 +154,7 @@ fn unreachable_vectors_get_new_links() {
     let (part, lost) = (index.parts()[0].clone(), 123);
     let view = part.rows.view();
     for row in 0..600 {
-        let links: Vec<u32> = view.links(row).iter().map(|link| link.load(Ordering::Relaxed)).collect();
-        let others = links.into_iter().filter_map(|link| link.checked_sub(1)).filter(|row| *row != lost as u32);
+        let others = view.neighbours(row).filter(|row| *row != lost).map(|row| row as u32);
         view.set_links(row, others.collect::<Vec<_>>().into_iter());
     }
     let before = index.stats().extra_links;

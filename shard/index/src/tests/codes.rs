@@ -1,9 +1,9 @@
 //! An index that changes over to codes keeps its promises.
 
-use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
-use super::recall::{Allowed, exact, key, overlapping, recall};
+use super::recall::{Allowed, clustered, exact, indexed, key, overlapping, recall};
 use crate::*;
 
 const DIMENSION: usize = 200;
@@ -44,5 +44,56 @@ fn nothing_is_lost_by_the_change_to_codes_or_after_it() {
                 .iter()
                 .all(|key| found.iter().any(|hit| hit.key == *key))
         );
+    }
+}
+
+fn of_codes(dimension: usize) -> IndexConfig {
+    IndexConfig { codes_above_bytes: 0, ..IndexConfig::new(dimension) }
+}
+
+#[test]
+fn the_change_to_codes_holds_no_writes_back() {
+    let vectors = overlapping(&mut SmallRng::seed_from_u64(51), 5_000, DIMENSION, 30);
+    let index =
+        indexed(&vectors[..1_000], IndexConfig { codes_above_bytes: 8_000 * 344, ..IndexConfig::new(DIMENSION) });
+    assert!(!index.shorten_if_large() && index.shorten_early() && !index.shorten_early());
+    assert_eq!((index.unindexed(), index.backlog()), (1_000, 0));
+    // A writer that keeps the backlog at 100 goes on all the time, and the graph still catches up.
+    let mut next = 1_000;
+    for _ in 0..25 {
+        let room = 100 - index.backlog();
+        assert!(room >= 50);
+        (next..next + room).for_each(|i| index.insert(key(i), &vectors[i]));
+        next += room;
+        index.link(100).unwrap();
+    }
+    assert_eq!(index.unindexed(), 0);
+}
+
+/// Each search begins at the entry points, so that too many of them make the build quadratic.
+#[test]
+fn many_clusters_frames_and_duplicates_are_found_with_few_repairs() {
+    let rng = &mut SmallRng::seed_from_u64(52);
+    let scenes = clustered(rng, 4, DIMENSION, 4);
+    let mut frame = |i: usize| {
+        let mut frame: Vec<f32> = scenes[i / 700].iter().map(|x| x + rng.random_range(-0.01..0.01)).collect();
+        omma_common::vector::normalise(&mut frame, DIMENSION).unwrap();
+        frame
+    };
+    let frames: Vec<_> = (0..2_800).map(&mut frame).collect();
+    let duplicates: Vec<_> = (0..3_000).map(|i| frames[i % 3 * 700].clone()).collect();
+    for (name, vectors) in
+        [("clusters", clustered(rng, 8_000, DIMENSION, 400)), ("frames", frames), ("same", duplicates)]
+    {
+        let (index, scanned) = (indexed(&vectors, of_codes(DIMENSION)), LiveIndex::new(of_codes(DIMENSION)).unwrap());
+        vectors.iter().enumerate().for_each(|(i, vector)| scanned.insert(key(i), vector));
+        assert!(scanned.shorten_if_large());
+        let (k, step) = if name == "same" { (1_000, 97) } else { (1, 1) };
+        let has =
+            |index: &LiveIndex, i: usize| index.search(&vectors[i], k).unwrap().iter().any(|hit| hit.key == key(i));
+        // Codes cannot tell all frames apart. The caller then asks for more candidates.
+        let missed = (0..vectors.len()).step_by(step).filter(|i| !has(&index, *i) && has(&scanned, *i)).count();
+        let extra = index.stats().extra_links;
+        assert!(missed == 0 && extra < vectors.len() / 100, "{name}: {missed} are missed, {extra} extra links");
     }
 }

@@ -212,7 +212,12 @@ fn invalid_configurations_are_refused() {
 /// An index that loads in spite of damage can be searched and extended.
 #[test]
 fn damaged_checkpoints_are_refused_or_usable() {
-    let config = IndexConfig { connectivity: 4, threads: 1, ..IndexConfig::new(8) };
+    let whole = IndexConfig { connectivity: 4, threads: 1, ..IndexConfig::new(8) };
+    damage_checkpoints(IndexConfig { codes_above_bytes: 0, ..whole.clone() });
+    damage_checkpoints(whole);
+}
+
+fn damage_checkpoints(config: IndexConfig) {
     let vectors = clustered(&mut SmallRng::seed_from_u64(3), 200, 8, 5);
     let bytes = indexed(&vectors, config.clone()).exported().bytes;
     let seed: u64 = rand::random();

@@ -119,7 +119,9 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     for collection in data.collections.all_live() {
         let mut is_busy = false;
         for vector in collection.all_vectors() {
-            vector.shorten_if_due(&data.config.memory);
+            if vector.shorten_if_due(&data.config.memory) {
+                graphs::outdate_checkpoint(&data, &collection)?;
+            }
             // Once all are linked, checks whether later images have disconnected earlier ones.
             is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
         }
