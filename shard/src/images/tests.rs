@@ -1,6 +1,7 @@
 //! Compares the whole state machine with a plain map: random commands and restarts. Seeds are printed; set `OMMA_SEED`
 //! to repeat one.
 
+mod codes;
 mod comparing;
 mod eight_bits;
 mod filters;

@@ -156,7 +156,8 @@ impl NearestSearch<'_> {
             if let Some(best) = self.rank((id, &vector), embedding, candidates, k, least)? {
                 return Ok(best);
             }
-            let more = count.saturating_mul(4).max(16);
+            // Codes bring a hundred candidates more than they are asked for anyway.
+            let more = count.saturating_mul(4).max(if vector.index.has_codes() { 160 } else { 16 });
             count = if count < MAX_TIED_CANDIDATES { more.min(MAX_TIED_CANDIDATES) } else { more };
         }
     }

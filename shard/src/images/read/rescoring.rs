@@ -1,7 +1,8 @@
 //! Ranks the candidates of an index by their exact embeddings, and decides whether they suffice.
 //!
 //! Rounded scores are nearly exact, and their errors tell which candidates can be hits. The scores of codes are estimates, whose
-//! errors would call for thousands of candidates. So these are all scored again, and suffice if the last of them have brought no hit.
+//! errors would call for thousands of reads. So only the likely hits are read: about 35 for a picture, and hundreds for words, whose
+//! scores lie much closer together.
 
 use omma_common::ids::VectorId;
 use omma_common::slot::slot_of;
@@ -18,8 +19,15 @@ use crate::images::vector_index::VectorIndex;
 
 /// Largest difference between two sums of the same products in different order.
 const SUM_TOLERANCE: f32 = 1e-5;
-/// One of so many candidates of codes is among the last.
-const LAST_ONE_IN: usize = 8;
+/// Most hits that an index of codes is asked for to find better ones. It returns 1,000 candidates more, and each is a read.
+const MAX_ASKED_OF_CODES: usize = 640;
+
+/// The score that a candidate of codes is likely to reach at most, if it has this `position` among them, from 0. The further down,
+/// the more candidates there are of which one may be far off. Fitted to a recall of 0.97 for words, and of 0.99 for pictures.
+fn likely_reach(candidate: &Candidate, position: usize, k: usize, accuracy: f32) -> f32 {
+    let depth = ((position + 1) as f32 / k as f32).max(1.0).ln();
+    candidate.score + candidate.error * (0.3 + 0.13 * depth) * accuracy.sqrt()
+}
 
 impl NearestSearch<'_> {
     /// The `k` best candidates by their stored embeddings, without some that score less than `least`. `None` if the index has more
@@ -40,7 +48,7 @@ impl NearestSearch<'_> {
         let place = |key| EmbeddingPlace { uid: collection.uid, vector: id, record: vector.record_of(key) };
         let mut next_may_reach = last_may_reach;
         if are_codes {
-            next_may_reach = self.score_again(id, embedding, &mut candidates, least)?;
+            next_may_reach = self.score_again(id, embedding, &mut candidates, k, least)?;
             // Brings the records of the hits into the cache. The loop below reports errors.
             let hits = &candidates[..candidates.partition_point(|candidate| candidate.score >= least).min(k)];
             read_all(hits, |hit| drop(data.record_reader.get(place(hit.key), hit.key)));
@@ -67,41 +75,51 @@ impl NearestSearch<'_> {
             top.push(ScoredRecord { key, score, place, record });
         }
         self.raced |= selection.is_some_and(|selection| collection.attributes.read().has_lost_of(&selection));
+        let most = if are_codes { MAX_ASKED_OF_CODES } else { MAX_TIED_CANDIDATES };
         let needs_more = match top.floor() {
-            Some(worst) => count < MAX_TIED_CANDIDATES && next_may_reach.is_some_and(|next| next >= worst.max(least)),
+            Some(worst) => count < most && next_may_reach.is_some_and(|next| next >= worst.max(least)),
             None => in_other_slots && last_may_reach.is_some_and(|last| last >= least),
         };
         Ok((is_all || !needs_more).then(|| top.into_sorted()))
     }
 
-    /// Gives the candidates of codes their exact scores and sorts them by these, without those that cannot reach `least`. Returns the best
-    /// score among those that were last.
+    /// Replaces the candidates of codes by those that are likely to be among the `k` best and to reach `least`, with their exact scores
+    /// and sorted by these. Returns the score that further candidates are likely to reach.
     fn score_again(
         &mut self,
         vector: VectorId,
         embedding: &[f32],
         candidates: &mut Vec<Candidate>,
+        k: usize,
         least: f32,
     ) -> Result<Option<f32>, StateError> {
-        let CollectionView { data, collection, .. } = self.view;
-        let first_of_last = candidates.len() - candidates.len().div_ceil(LAST_ONE_IN);
-        let mut wanted: Vec<_> = candidates.drain(..).enumerate().collect();
-        wanted.retain(|(_, candidate)| candidate.score + candidate.error >= least);
-        let score =
-            |key| data.record_reader.look_at((collection.uid, vector, key), |stored| best_part(embedding, stored));
-        let mut best_of_last = None;
-        for ((position, Candidate { key, .. }), found) in
-            wanted.iter().zip(read_all(&wanted, |(_, own)| score(own.key)))
-        {
-            let Some((score, _)) = found?.flatten() else {
-                self.raced |= was_removed(data, *key);
-                continue;
-            };
-            best_of_last =
-                best_of_last.into_iter().chain((*position >= first_of_last).then_some(score)).reduce(f32::max);
-            candidates.push(Candidate { key: *key, score, error: 0.0 });
+        let CollectionView { data, collection, only, .. } = self.view;
+        // The best of all slots say nothing about those of some.
+        let kth =
+            |best: &[Candidate]| best.get(k.max(1) - 1).filter(|_| only.is_none()).map_or(f32::MIN, |kth| kth.score);
+        let reach =
+            |(position, one): (usize, &Candidate)| (likely_reach(one, position, k.max(1), self.query.accuracy), *one);
+        let mut unread: Vec<(f32, Candidate)> = candidates.iter().enumerate().map(reach).collect();
+        let further = unread.last().map(|(reach, _)| *reach);
+        unread.retain(|(_, candidate)| candidate.score + candidate.error >= least);
+        let mut floor = kth(&std::mem::take(candidates));
+        let score = |key: &u64| {
+            data.record_reader.look_at((collection.uid, vector, *key), |stored| best_part(embedding, stored))
+        };
+        // The best estimates are often too high. Then a second batch follows, which is mostly small.
+        loop {
+            let keys: Vec<u64> = unread.extract_if(.., |(reach, _)| *reach >= floor).map(|(_, one)| one.key).collect();
+            if keys.is_empty() {
+                return Ok(further);
+            }
+            for (key, found) in keys.iter().zip(read_all(&keys, score)) {
+                match found?.flatten() {
+                    Some((score, _)) => candidates.push(Candidate { key: *key, score, error: 0.0 }),
+                    None => self.raced |= was_removed(data, *key),
+                }
+            }
+            candidates.sort_by(|a, b| b.score.total_cmp(&a.score));
+            floor = kth(candidates);
         }
-        candidates.sort_by(|a, b| b.score.total_cmp(&a.score));
-        Ok(best_of_last)
     }
 }

@@ -10,10 +10,10 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::images::command::one_vector;
 
-const WIDE_DIMENSION: usize = 256;
+pub(super) const WIDE_DIMENSION: usize = 256;
 
 /// A random vector near one of `centres`, modified by `change`.
-fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: fn(f32, usize) -> f32) -> Vec<f32> {
+pub(super) fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: fn(f32, usize) -> f32) -> Vec<f32> {
     let centre = &centres[rng.random_range(0..centres.len())];
     let noisy = centre.iter().map(|x| x + spread * rng.random_range(-1.0..1.0f32));
     let mut v: Vec<f32> = noisy.enumerate().map(|(i, x)| change(x, i)).collect();
@@ -21,7 +21,7 @@ fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: fn(f32, usi
     v
 }
 
-fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
+pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
     let record = |(id, v): &(String, Vec<f32>)| PutRecord {
         id: id.clone(),
         embeddings: [(1, to_bytes(v))].into(),

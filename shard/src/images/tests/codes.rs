@@ -1,0 +1,34 @@
+//! Searches of codes read only their likely hits, and must still find nearly what an exact search finds.
+
+use omma_common::vector::normalise;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::eight_bits::{WIDE_DIMENSION, near, put_in_eight_bits};
+use super::*;
+
+#[test]
+fn pictures_and_words_find_their_nearest() {
+    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let random = |rng: &mut StdRng| Vec::from_iter((0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0f32)));
+    let centres: Vec<_> = (0..20).map(|_| random(rng)).collect();
+    let items: Vec<_> = (0..4_000).map(|i| (format!("i{i}"), near(rng, &centres, 1.0, |x, _| x))).collect();
+    // Without the graph, whose own misses other tests count.
+    let config = ImagesConfig { codes_above_bytes: 0, exact_below: usize::MAX, ..ImagesConfig::default() };
+    let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
+    (1..).zip(items.chunks(1_000)).for_each(|(index, chunk)| put_in_eight_bits(&state, index, chunk));
+    until("the index has codes", || state.data().collections.live(UID).unwrap().vector(1).unwrap().index.has_codes());
+    // Words are far from all pictures, so that many of these score nearly the same.
+    for (kind, is_picture) in [("pictures", true), ("words", false)] {
+        let mut found = 0;
+        for _ in 0..60 {
+            let mut query = if is_picture { near(rng, &centres, 1.0, |x, _| x) } else { random(rng) };
+            normalise(&mut query, WIDE_DIMENSION).unwrap();
+            let mut exact: Vec<(f32, &String)> = items.iter().map(|(id, v)| (dot(&query, v), id)).collect();
+            exact.sort_by(|a, b| b.0.total_cmp(&a.0));
+            let hits = state.search(UID, &query, 10, false).unwrap();
+            found += hits.iter().filter(|hit| exact[..10].iter().any(|(_, id)| **id == hit.id)).count();
+        }
+        assert!(found >= 570, "{kind}: {found} of 600");
+    }
+}
