@@ -18,11 +18,15 @@ type Db = sled::Db<LEAF_FANOUT>;
 
 /// Entries per leaf. A change of one entry rewrites its leaf. Part of the format.
 const LEAF_FANOUT: usize = 16;
-/// Bytes of a part per entry. sled keeps 512 leaves in memory, however small its cache. Smaller ones are slow to write.
+/// Bytes of a part per entry. Smaller ones are slow to write.
 const CHUNK: usize = 8 << 10;
-const KEPT_BYTES: usize = 512 * LEAF_FANOUT * CHUNK;
-/// sled keeps what it has not flushed in memory.
-const CHUNKS_PER_FLUSH: u32 = 1024;
+/// sled keeps much of what it has written in memory until it is closed, flushed or not, however small its cache. So it is opened anew
+/// after so many entries; in tests after few, so that all of them see that.
+const CHUNKS_PER_OPENING: u32 = if cfg!(test) { 64 } else { 4096 };
+/// A flush copies what it writes.
+const CHUNKS_PER_FLUSH: u32 = CHUNKS_PER_OPENING / 4;
+/// The most memory that writing takes, with what the allocator has not returned yet. Measured: 150 MiB.
+const MAX_MEMORY_BYTES: usize = 160 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 /// zstd's level. Embeddings hardly compress, and higher levels take longer.
 const COMPRESSION_LEVEL: i32 = -7;
@@ -31,7 +35,7 @@ const LARGE: &str = "slabs";
 
 /// The most memory that writing parts of so many `bytes` takes.
 pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
-    bytes.min(KEPT_BYTES) + bytes.min(CHUNKS_PER_FLUSH as usize * CHUNK)
+    (2 * bytes).min(MAX_MEMORY_BYTES)
 }
 
 /// Writes so many `parts` into `folder`, which must not exist; they are on disk when this returns. `fill` writes one part, in
@@ -41,14 +45,16 @@ pub(in crate::images) fn write(
     parts: u8,
     mut fill: impl FnMut(u8, &mut dyn Write) -> Result<()>,
 ) -> Result<CheckpointFiles> {
-    let db = open(folder)?;
-    let written = (0..parts).rev().try_for_each(|part| fill(part, &mut PartWriter { db: &db, part, chunks: 0 }));
-    if let Err(error) = written.and_then(|()| db.flush().map(drop)) {
+    let mut writer = PartWriter { folder, db: Some(open(folder)?), part: 0, chunks: 0, all_chunks: 0 };
+    let written = (0..parts).rev().try_for_each(|part| {
+        (writer.part, writer.chunks) = (part, 0);
+        fill(part, &mut writer)
+    });
+    if let Err(error) = written.and_then(|()| writer.close()) {
         // Closing the store would flush it again, and sled aborts the process if that fails.
-        std::mem::forget(db);
+        std::mem::forget(writer.db);
         return Err(error);
     }
-    drop(db);
     let small = files(folder)?.into_iter().filter(|file| !is_large(folder, file));
     let small = small.map(|file| {
         let name = file.strip_prefix(folder).map_err(Error::other)?.to_string_lossy().into_owned();
@@ -58,18 +64,36 @@ pub(in crate::images) fn write(
 }
 
 struct PartWriter<'a> {
-    db: &'a Db,
+    folder: &'a Path,
+    /// `None` while it is closed.
+    db: Option<Db>,
     part: u8,
+    /// Entries of this part, and of all parts.
     chunks: u32,
+    all_chunks: u32,
+}
+
+impl PartWriter<'_> {
+    fn close(&mut self) -> Result<()> {
+        self.db.as_ref().map(|db| db.flush()).transpose()?;
+        self.db = None;
+        Ok(())
+    }
 }
 
 impl Write for PartWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
+        let db = match &mut self.db {
+            Some(db) => db,
+            closed => closed.insert(open(self.folder)?),
+        };
         let chunk = &bytes[..bytes.len().min(CHUNK)];
-        self.db.insert(key(self.part, self.chunks), chunk)?;
-        self.chunks += 1;
-        if self.chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
-            self.db.flush()?;
+        db.insert(key(self.part, self.chunks), chunk)?;
+        (self.chunks, self.all_chunks) = (self.chunks + 1, self.all_chunks + 1);
+        if self.all_chunks.is_multiple_of(CHUNKS_PER_OPENING) {
+            self.close()?;
+        } else if self.all_chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
+            db.flush()?;
         }
         Ok(chunk.len())
     }
