@@ -6,7 +6,8 @@
 //! low bytes. For each duplicate the rows (u32) of the original and of itself. For each of
 //! [`RepairLinks::pairs`](super::graph::RepairLinks::pairs) two rows (u32). For each row the number (u8) of levels on which it has links, 0
 //! if it is not in the graph. For each of these levels, row by row, the number of links and the rows that they lead to (u32). For each
-//! row with a code, in the same way, the [list](super::lists) of a centre or the links of a member. Then the length (u64) and the bytes of [`Builder::save`].
+//! row with a code, in the same way, the [list](super::lists) of a node or the links of a member. Then the length (u64) and the
+//! bytes of [`Builder::save`].
 
 use std::io::{BufWriter, Read, Write};
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::RwLock;
 
 use super::beam_search::{BeamSearch, BestRows, Scored};
-use super::lists::{CENTRE_EF, MEMBER_EF};
+use super::lists::{MEMBER_EF, NODE_EF};
 use super::query::Query;
 use super::rows::View;
 
@@ -50,7 +50,7 @@ pub(super) struct Graph {
     pub(super) copies: RwLock<HashMap<u32, Vec<u32>>>,
 }
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct UpperLevels {
     /// The entry point: a row of the highest level.
     entry: Option<usize>,
@@ -198,7 +198,7 @@ impl Graph {
             && distance(ef - 1) > 1.2 * distance(LINKS)
             && (view.quantiser().is_some() || found.iter().take(LINKS).any(|from| quick.contains(from)))
             && view.neighbours(row).all(|other| own - query.score(&view.row(other)) >= distance(0));
-        // Centres have room for them in their lists.
+        // Only nodes have lists to keep such links in.
         let nodes = found.iter().map(|from| from.row()).filter(|from| can_link && !view.is_member(*from));
         let mut from: Vec<usize> = nodes.take(LINKS).collect();
         from.extend(from.is_empty().then_some(row));
@@ -224,10 +224,10 @@ impl Graph {
         false
     }
 
-    /// The rows of the graph that a quick search finds nearest to another row, best first. For a member these are centres.
+    /// The rows of the graph that a quick search finds nearest to another row, best first. For a member, only nodes.
     pub(super) fn nearest_to(&self, view: &View, row: usize) -> Vec<Scored> {
         let (query, only_nodes) = (Query::of_row(view, row), view.is_member(row));
-        let ef = view.quantiser().map_or(QUICK_EF, |_| if only_nodes { MEMBER_EF } else { CENTRE_EF });
+        let ef = view.quantiser().map_or(QUICK_EF, |_| if only_nodes { MEMBER_EF } else { NODE_EF });
         let walk = BeamSearch { view, query: &query, ef, accept: None, max_rejected: usize::MAX, only_nodes };
         let mut found = self.search(&walk).map(BestRows::into_sorted).unwrap_or_default();
         found.retain(|found| found.row() != row && !(only_nodes && view.is_member(found.row())));

@@ -11,13 +11,13 @@ use parking_lot::{Mutex, RwLock};
 
 use super::codes::Quantiser;
 use super::int8::prefetch;
-use super::lists::ROWS_PER_CENTRE;
+use super::lists::ROWS_PER_NODE;
 use super::memory::{WriteOnce, atomics};
 use super::quantize::{Scales, decode, encode};
 
 /// Rows of the first segment. Each next segment is twice as large: small collections take little memory, and most rows of large ones are
 /// in huge pages.
-const FIRST_SEGMENT_ROWS: usize = ROWS_PER_CENTRE;
+const FIRST_SEGMENT_ROWS: usize = ROWS_PER_NODE;
 /// In a segment, the high bytes of at most so many rows alternate with their low bytes.
 const BLOCK_ROWS: usize = 1024;
 /// The scales, two f32, follow the high bytes of each row.
@@ -151,7 +151,7 @@ impl Rows {
 
     /// Bytes for each row in the graph engine, which has a second copy of the links of nodes, and two tables of them.
     pub(super) fn engine_bytes(&self) -> usize {
-        (self.layout.links * size_of::<u32>() + 70) / self.quantiser.as_ref().map_or(1, |_| ROWS_PER_CENTRE)
+        (self.layout.links * size_of::<u32>() + 70) / self.quantiser.as_ref().map_or(1, |_| ROWS_PER_NODE)
     }
 
     /// No rows yet, in the form of these.

@@ -43,10 +43,10 @@ impl Node {
         // Searches compare unindexed images one by one: with too many, they would slow down without limit.
         let (limit, patience) =
             (self.config.flags.max_unindexed, Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4)));
-        let mut unindexed = shard.state.unindexed(uid);
+        let mut unindexed = shard.state.backlog(uid);
         while unindexed > limit && !patience.passed() {
             tokio::time::sleep(INDEX_POLL.min(patience.left())).await;
-            unindexed = shard.state.unindexed(uid);
+            unindexed = shard.state.backlog(uid);
         }
         if unindexed <= limit {
             return Ok(());

@@ -157,8 +157,8 @@ impl ImageState {
         self.data().collections.live(uid).map_or(0, |collection| collection.memory_bytes())
     }
 
-    /// Most images of a collection that one of its graphs does not have yet.
-    pub fn unindexed(&self, uid: u64) -> usize {
+    /// Most images of a collection that one of its graphs does not have yet: see [`omma_index::LiveIndex::backlog`].
+    pub fn backlog(&self, uid: u64) -> usize {
         let vectors = self.data().collections.live(uid).map(|c| c.all_vectors()).unwrap_or_default();
         vectors.iter().map(|vector| vector.index.backlog()).max().unwrap_or(0)
     }

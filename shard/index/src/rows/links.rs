@@ -1,14 +1,14 @@
-//! The links of rows on the ground level, and the [lists](crate::lists) of centres. Both are row numbers plus one, then zeros. One
+//! The links of rows on the ground level, and the [lists](crate::lists) of nodes. Both are row numbers plus one, then zeros. One
 //! thread changes them while others read.
 //!
-//! Each row has the same number of places. Four rows with codes share theirs: the first quarter is for the links of their centre, the
+//! Each row has the same number of places. Four rows with codes share theirs: the first quarter is for the links of their node, the
 //! next half for its list, and the rest for the links of the members.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::View;
 use crate::int8::prefetch;
-use crate::lists::{ROWS_PER_CENTRE, is_centre};
+use crate::lists::{ROWS_PER_NODE, is_node};
 
 fn rows(places: &[AtomicU32]) -> impl Iterator<Item = usize> {
     places.iter().map_while(|place| place.load(Ordering::Relaxed).checked_sub(1)).map(|row| row as usize)
@@ -18,7 +18,7 @@ impl View {
     /// Whether a row is a member of lists, and never a node of the graph.
     #[inline]
     pub(crate) fn is_member(&self, row: usize) -> bool {
-        self.quantiser.is_some() && !is_centre(row)
+        self.quantiser.is_some() && !is_node(row)
     }
 
     /// The places of a row's links, and those of its list.
@@ -28,10 +28,10 @@ impl View {
         if self.quantiser.is_none() {
             return (&segment.links[at * links..][..links], &[]);
         }
-        let (turn, of_member) = (at % ROWS_PER_CENTRE, links / ROWS_PER_CENTRE);
-        let shared = &segment.links[(at - turn) * links..][..ROWS_PER_CENTRE * links];
-        let (of_centre, of_members) = shared.split_at(shared.len() - links);
-        if is_centre(row) { of_centre.split_at(links) } else { (&of_members[turn * of_member..][..of_member], &[]) }
+        let (turn, of_member) = (at % ROWS_PER_NODE, links / ROWS_PER_NODE);
+        let shared = &segment.links[(at - turn) * links..][..ROWS_PER_NODE * links];
+        let (of_node, of_members) = shared.split_at(shared.len() - links);
+        if is_node(row) { of_node.split_at(links) } else { (&of_members[turn * of_member..][..of_member], &[]) }
     }
 
     /// Prefetches the links of a row, and its list.
@@ -50,20 +50,20 @@ impl View {
         rows(self.places(row).0)
     }
 
-    /// The rows in the list of a centre.
+    /// The rows in the list of a node.
     #[inline]
     pub(crate) fn list(&self, row: usize) -> impl Iterator<Item = usize> {
         rows(self.places(row).1)
     }
 
-    /// Fills the empty list of a centre.
-    pub(crate) fn set_list(&self, centre: usize, rows: impl Iterator<Item = u32>) {
-        self.places(centre).1.iter().zip(rows).for_each(|(place, row)| place.store(row + 1, Ordering::Relaxed));
+    /// Fills the empty list of a node.
+    pub(crate) fn set_list(&self, node: usize, rows: impl Iterator<Item = u32>) {
+        self.places(node).1.iter().zip(rows).for_each(|(place, row)| place.store(row + 1, Ordering::Relaxed));
     }
 
-    /// Adds a row to the list of a centre, unless it is there. Returns `false` if there is no list, or no room in it.
-    pub(crate) fn add_to_list(&self, centre: usize, row: usize) -> bool {
-        let (mut places, new) = (self.places(centre).1.iter(), row as u32 + 1);
+    /// Adds a row to the list of a node, unless it is there. Returns `false` if there is no list, or no room in it.
+    pub(crate) fn add_to_list(&self, node: usize, row: usize) -> bool {
+        let (mut places, new) = (self.places(node).1.iter(), row as u32 + 1);
         let place = places.find(|place| [0, new].contains(&place.load(Ordering::Relaxed)));
         place.map(|place| place.store(new, Ordering::Relaxed)).is_some()
     }

@@ -23,7 +23,7 @@ const SUM_TOLERANCE: f32 = 1e-5;
 const MAX_ASKED_OF_CODES: usize = 640;
 
 /// The score that a candidate of codes is likely to reach at most, if it has this `position` among them, from 0. The further down,
-/// the more candidates there are of which one may be far off. Fitted to a recall of 0.97 for words, and of 0.99 for pictures.
+/// the more candidates there are of which one may be far off. Fitted in a simulation, to a recall of 0.97 for words.
 fn likely_reach(candidate: &Candidate, position: usize, k: usize, accuracy: f32) -> f32 {
     let depth = ((position + 1) as f32 / k as f32).max(1.0).ln();
     candidate.score + candidate.error * (0.3 + 0.13 * depth) * accuracy.sqrt()
