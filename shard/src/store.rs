@@ -22,6 +22,8 @@ pub use fjall::Slice as Value;
 const MEMTABLE_BYTES: u64 = 16 << 20;
 /// Size limit of the journal: changes of all tables that no sorted file has yet. A start reads all of it.
 const JOURNAL_BYTES: u64 = 128 << 20;
+/// fjall's threads. The first one passes compactions on, in a busy loop while all others compact: two threads would waste a core.
+const WORKERS: usize = 4;
 
 /// An error of the store. Flushed data are safe, unless the store is damaged.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -124,7 +126,8 @@ impl Store {
     /// it open.
     pub fn open(path: &Path, cache_bytes: usize) -> Result<Self, StoreError> {
         let open = |path: &Path| {
-            Database::builder(path).cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
+            let builder = Database::builder(path).worker_threads(WORKERS);
+            builder.cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
         };
         let opened = create_if_missing(path, open).and_then(|()| check_lists(path)).and_then(|()| open(path));
         let database = opened.map_err(|error| match StoreError::of_engine(path, error) {
