@@ -5,12 +5,16 @@ use std::sync::Arc;
 /// Keys per chunk.
 const CHUNK: usize = 4096;
 
+/// Keys per run.
+const RUN: usize = 32;
+
 /// The key of each row, ascending. Cheap to clone: full chunks are shared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Keys {
     full: Vec<Arc<[u64]>>,
-    /// The first key of each full chunk.
+    /// The first key of each full chunk, and of each run in these. They stay in the processor's cache, and the keys do not.
     heads: Vec<u64>,
+    run_heads: Vec<Arc<[u64]>>,
     growing: Vec<u64>,
 }
 
@@ -28,6 +32,7 @@ impl Keys {
         self.growing.push(key);
         if self.growing.len() == CHUNK {
             self.heads.push(self.growing[0]);
+            self.run_heads.push(self.growing.iter().step_by(RUN).copied().collect());
             self.full.push(self.growing.as_slice().into());
             self.growing.clear();
         }
@@ -47,14 +52,18 @@ impl Keys {
     }
 
     pub(super) fn row_of(&self, key: u64) -> Option<u32> {
-        let (chunk, keys) = match self.growing.first() {
-            Some(&first) if first <= key => (self.full.len(), self.growing.as_slice()),
+        let last_until = |heads: &[u64]| heads.partition_point(|&head| head <= key).checked_sub(1);
+        let (first, keys) = match self.growing.first() {
+            Some(&first) if first <= key => (self.full.len() * CHUNK, self.growing.as_slice()),
             _ => {
-                let chunk = self.heads.partition_point(|&head| head <= key).checked_sub(1)?;
-                (chunk, &*self.full[chunk])
+                let chunk = last_until(&self.heads)?;
+                let at = last_until(&self.run_heads[chunk])? * RUN;
+                let run = &self.full[chunk][at..at + RUN];
+                crate::int8::prefetch(run);
+                (chunk * CHUNK + at, run)
             }
         };
-        keys.binary_search(&key).ok().map(|at| (chunk * CHUNK + at) as u32)
+        keys.binary_search(&key).ok().map(|at| (first + at) as u32)
     }
 
     /// All of them, by row.
@@ -63,7 +72,7 @@ impl Keys {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        (self.full.len() * CHUNK + self.growing.capacity() + self.heads.capacity()) * size_of::<u64>()
+        (self.full.len() * (CHUNK + CHUNK / RUN) + self.growing.capacity() + self.heads.capacity()) * size_of::<u64>()
     }
 }
 
