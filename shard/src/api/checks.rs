@@ -40,20 +40,7 @@ impl Node {
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;
         self.check_memory(&state)?;
-        // Searches compare unindexed images one by one: with too many, they would slow down without limit.
-        let (limit, patience) =
-            (self.config.flags.max_unindexed, Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4)));
-        let mut unindexed = shard.state.backlog(uid);
-        while unindexed > limit && !patience.passed() {
-            tokio::time::sleep(INDEX_POLL.min(patience.left())).await;
-            unindexed = shard.state.backlog(uid);
-        }
-        if unindexed <= limit {
-            return Ok(());
-        }
-        REFUSED.with(&["unindexed"]).inc();
-        let message = format!("{unindexed} images are not indexed yet (limit {limit}): send more slowly");
-        Err(ApiError::new(Reason::IndexBehind, message).with_limit("max-unindexed", limit).with("unindexed", unindexed))
+        wait_for_index(|| shard.state.backlog(uid), self.config.flags.max_unindexed, deadline).await
     }
 
     /// Refuses images while the memory of any member of the group is nearly full: each of them would index them.
@@ -89,6 +76,22 @@ impl Node {
     }
 }
 
+/// Waits a little for the `backlog` to fall to its `limit`. Searches compare unindexed images one by one: with too many, they would slow
+/// down without limit.
+async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Deadline) -> ApiResult<()> {
+    let (patience, mut unindexed) = (Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4)), backlog());
+    while unindexed > limit && !patience.passed() {
+        tokio::time::sleep(INDEX_POLL.min(patience.left())).await;
+        unindexed = backlog();
+    }
+    if unindexed <= limit {
+        return Ok(());
+    }
+    REFUSED.with(&["unindexed"]).inc();
+    let message = format!("{unindexed} images are not indexed yet (limit {limit}): send more slowly");
+    Err(ApiError::new(Reason::IndexBehind, message).with_limit("max-unindexed", limit).with("unindexed", unindexed))
+}
+
 /// Whether a majority of the `voters` can acknowledge a write while the disks of `full` other nodes among them are nearly
 /// full.
 fn can_acknowledge(voters: usize, full: usize) -> bool {
@@ -105,6 +108,20 @@ mod tests {
         assert_eq!(reason("ours", "ours"), None);
         assert_eq!(reason("ours", "theirs"), Some(Reason::WrongCluster));
         assert_eq!(reason("ours", ""), Some(Reason::ClusterForming), "others may answer");
+    }
+
+    #[tokio::test]
+    async fn a_write_waits_for_the_index_but_leaves_its_caller_time() {
+        // The index takes an image between two looks.
+        let wait = async |backlog: usize, milliseconds| {
+            let (looks, deadline) = (std::cell::Cell::new(0), Deadline::after(Duration::from_millis(milliseconds)));
+            let outcome = wait_for_index(|| backlog - looks.replace(looks.get() + 1), 100, deadline).await;
+            (outcome.err().map(|error| error.reason), looks.get())
+        };
+        assert_eq!([wait(100, 30_000).await, wait(102, 30_000).await], [(None, 1), (None, 3)]);
+        // A quarter of the time is two pauses.
+        assert!(matches!(wait(999, 400).await, (Some(Reason::IndexBehind), 1..=4)));
+        assert_eq!(wait(101, 0).await, (Some(Reason::IndexBehind), 1));
     }
 
     #[test]
