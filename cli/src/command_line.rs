@@ -8,8 +8,8 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::args::Global;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, list, model, search, serve,
-    status,
+    Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, learn, list, model, recommend, search, serve,
+    status, subscription,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::Output;
@@ -64,6 +64,18 @@ pub(crate) enum Command {
     Index(Box<omma_sync::Options>),
     /// Find the images that look most like a picture, or match words
     Search(search::SearchArgs),
+    /// Find images for somebody who has liked some, and disliked others
+    ///
+    /// The likes are clustered into interests, and each gets its share of the hits.
+    Recommend(recommend::RecommendArgs),
+    /// Tune the search of a collection to its labels
+    ///
+    /// It fits a linear projection to the stored embeddings, and tries it on images and classes that it has held back. If
+    /// that is better, it becomes the collection's default vector; `omma collection drop-vector` undoes that.
+    Learn(learn::LearnArgs),
+    /// Store a query, and learn of each new image that matches it
+    #[command(subcommand)]
+    Subscription(subscription::SubscriptionCommand),
     /// Find the duplicates of a collection, and decide about them; no file is ever touched
     ///
     /// A job of the cluster puts them into groups, and proposes which to keep. Later runs look only at what is new.
@@ -137,6 +149,9 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Demo(args) => demo::run(&context, args).await,
         Command::Index(args) => index::run(&context, *args).await,
         Command::Search(args) => search::run(&context, args).await,
+        Command::Recommend(args) => recommend::run(&context, args).await,
+        Command::Learn(args) => learn::run(&context, args).await,
+        Command::Subscription(command) => subscription::run(&context, command).await,
         Command::Duplicates(args) => duplicates::run(&context, args).await,
         Command::List(args) => list::run(&context, args).await,
         Command::Count(args) => list::count(&context, args).await,

@@ -164,6 +164,7 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
         _ if let Some(other) = for_words.filter(|other| other != model) => {
             format!("It is the default now, but takes no words: those still go to {other}.")
         }
+        _ if vector.projection.is_some() => "It is the default now.".into(),
         [old] if !vector.background => format!(
             "It is the default now. `omma collection drop-model {name} {}` frees the space of the other model.",
             old.name

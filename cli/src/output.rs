@@ -31,7 +31,8 @@ impl Output {
     }
 }
 
-fn print(text: &str) -> Result<(), CliError> {
+/// Prints a line on standard output at once.
+pub(crate) fn print(text: &str) -> Result<(), CliError> {
     let mut out = std::io::stdout().lock();
     let end = if text.ends_with('\n') || text.is_empty() { "" } else { "\n" };
     write!(out, "{text}{end}").and_then(|()| out.flush()).map_err(CliError::output)

@@ -13,6 +13,7 @@ use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::search_service_client::SearchServiceClient;
+use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -147,6 +148,16 @@ impl Omma {
     pub(crate) fn searches(&self) -> SearchServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
         SearchServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+    }
+
+    pub(crate) fn subscriptions(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
+        let most = self.settings.max_message_bytes;
+        SubscriptionServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+    }
+
+    /// The deadline of each call.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.settings.timeout
     }
 
     /// Sends `message` with `send`. Retries it if that may help, until the deadline.

@@ -40,6 +40,7 @@ pub mod query;
 mod retry;
 mod search;
 mod session;
+mod subscriptions;
 mod vectors;
 
 pub use call::Omma;

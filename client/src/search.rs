@@ -1,6 +1,6 @@
 //! Searches.
 
-use omma_proto::v1::{BatchSearchRequest, Consistency, Query, SearchRequest, SearchResponse};
+use omma_proto::v1::{BatchSearchRequest, Consistency, Query, RecommendRequest, RecommendResponse, SearchRequest, SearchResponse};
 
 use crate::call::Omma;
 use crate::error::ClientError;
@@ -34,6 +34,13 @@ impl Omma {
         };
         let send = |request| async move { self.searches().search(request).await };
         self.call("Search", request, send).await
+    }
+
+    /// Finds images for somebody who has liked some, and disliked others. The session tokens are set here.
+    pub async fn recommend(&self, request: RecommendRequest) -> Result<RecommendResponse, ClientError> {
+        let request = RecommendRequest { session_tokens: self.session_tokens(), ..request };
+        let send = |request| async move { self.searches().recommend(request).await };
+        self.call("Recommend", request, send).await
     }
 
     /// Answers up to 64 queries. The outcomes have the same order.

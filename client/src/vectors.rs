@@ -1,9 +1,14 @@
 //! The named vectors of a collection.
 
-use omma_proto::v1::{AddVectorRequest, AddVectorResponse, Collection, DropVectorRequest, NewVector};
+use std::time::Duration;
+
+use omma_proto::v1::{AddVectorRequest, AddVectorResponse, Collection, DropVectorRequest, GetProjectionRequest, LearnVectorRequest, LearnVectorResponse, NewVector, Projection};
 
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
+
+/// Learning gets so much time at least.
+const LEARNING_TIME: Duration = Duration::from_secs(120);
 
 impl Omma {
     /// Adds a named vector. If it has a model, the answer names the job that fills it: see [`Omma::wait_for_job`]. For a
@@ -13,6 +18,20 @@ impl Omma {
             AddVectorRequest { collection: collection.to_owned(), vector: Some(vector), request_id: new_request_id() };
         let send = |request| async move { self.collections().add_vector(request).await };
         self.call("AddVector", request, send).await
+    }
+
+    /// Learns a projection from labels, and adds it as a named vector if it is better than its source. The request id is set here.
+    pub async fn learn_vector(&self, request: LearnVectorRequest) -> Result<LearnVectorResponse, ClientError> {
+        let request = LearnVectorRequest { request_id: new_request_id(), ..request };
+        let send = |request| async move { self.collections().learn_vector(request).await };
+        self.with_timeout(self.timeout().max(LEARNING_TIME)).call("LearnVector", request, send).await
+    }
+
+    /// The projection of a named vector, with its numbers.
+    pub async fn get_projection(&self, collection: &str, vector: &str) -> Result<Projection, ClientError> {
+        let request = GetProjectionRequest { collection: collection.to_owned(), vector: vector.to_owned() };
+        let send = |request| async move { self.collections().get_projection(request).await };
+        self.call("GetProjection", request, send).await?.projection.ok_or_else(|| ClientError::malformed("projection"))
     }
 
     /// Drops a named vector, and deletes its embeddings. Fails with the reason `VectorInUse` if it is the default and no

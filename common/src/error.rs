@@ -62,7 +62,7 @@ reasons! {
     CollectionExists = "COLLECTION_EXISTS", AlreadyExists, None;
     /// The name belongs to a collection that is still being deleted.
     CollectionDeleting = "COLLECTION_DELETING", Aborted, Some(200);
-    /// The cluster has the maximum number of collections, of aliases or of models.
+    /// The cluster has the maximum number of collections, aliases, models, projections or subscriptions.
     TooManyCollections = "TOO_MANY_COLLECTIONS", ResourceExhausted, None;
     /// The collection has an alias, which must be switched to another one or deleted first. Metadata: `alias`.
     CollectionInUse = "COLLECTION_IN_USE", FailedPrecondition, None;
@@ -76,9 +76,9 @@ reasons! {
     VectorNotFound = "VECTOR_NOT_FOUND", NotFound, None;
     /// The collection has another vector of this name, or of this model.
     VectorExists = "VECTOR_EXISTS", AlreadyExists, None;
-    /// The vector is the default, and no other one can take its place.
+    /// A projection or a subscription needs the vector, or it is the default and no other one can take its place.
     VectorInUse = "VECTOR_IN_USE", FailedPrecondition, None;
-    /// The collection has got another vector since the write was prepared.
+    /// The collection has got another vector or subscription since the write was prepared.
     VectorsChanged = "VECTORS_CHANGED", Unavailable, Some(20);
     /// The cluster has no model of this name.
     ModelNotFound = "MODEL_NOT_FOUND", NotFound, None;
@@ -90,6 +90,10 @@ reasons! {
     ModelNotReady = "MODEL_NOT_READY", Unavailable, Some(500);
     /// A shard node cannot run the model, or has too little memory for it.
     UnusableModel = "UNUSABLE_MODEL", FailedPrecondition, None;
+    /// The collection has no subscription of this name, or not the one that the cursor is of.
+    SubscriptionNotFound = "SUBSCRIPTION_NOT_FOUND", NotFound, None;
+    /// The collection has a subscription of this name.
+    SubscriptionExists = "SUBSCRIPTION_EXISTS", AlreadyExists, None;
     /// The job does not exist, or ended long ago.
     JobNotFound = "JOB_NOT_FOUND", NotFound, None;
     /// The job is done or cancelled.

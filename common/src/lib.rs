@@ -29,6 +29,7 @@ pub mod model_files;
 pub mod models;
 pub mod panics;
 pub mod per_value;
+pub mod projection;
 pub mod regions;
 pub mod retry;
 #[cfg(feature = "server")]

@@ -10,6 +10,16 @@ pub const MAX_REQUEST_ID_BYTES: usize = 64;
 pub const MAX_DIMENSION: u32 = 8192;
 /// Most named vectors of a collection.
 pub const MAX_VECTORS: usize = 8;
+/// Largest dimension of the source of a projection.
+pub const MAX_PROJECTED_DIMENSION: usize = 2048;
+/// Most projections of a cluster, and most bytes of all their numbers. Each shard node keeps them in memory.
+pub const MAX_PROJECTIONS: (usize, u64) = (64, 128 << 20);
+/// Most labels of one request.
+pub const MAX_LABELS: usize = 50_000;
+/// Most subscriptions of a collection.
+pub const MAX_SUBSCRIPTIONS: usize = 1000;
+/// Most bytes of all subscriptions of a cluster, encoded.
+pub const MAX_SUBSCRIPTION_BYTES: usize = 8 << 20;
 /// Most boxes that a caller may send with a picture.
 pub const MAX_BOXES: usize = 16;
 /// Most regions or views of one image in one named vector.
@@ -77,5 +87,7 @@ pub const DEFAULT_MAX_PICTURE_PIXELS: u64 = 64_000_000;
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
 /// The feature level from which all nodes of a cluster know regions, and vector spaces of whole pictures.
 pub const REGIONS_FEATURE_LEVEL: u32 = 7;
+/// The same for projections and subscriptions.
+pub const SUBSCRIPTIONS_FEATURE_LEVEL: u32 = 8;
 /// Deadline of a request without its own, in seconds.
 pub const DEFAULT_DEADLINE_SECONDS: u64 = 30;

@@ -75,6 +75,11 @@ impl Context {
         Self { deadline, ..self.clone() }
     }
 
+    /// The same request for one of its many steps, whose answers are dropped with the result.
+    pub(crate) fn for_step(&self) -> Self {
+        Self { memory: RequestMemory::new(&self.coordinator.clients, self.client), ..self.clone() }
+    }
+
     /// Reserves memory for a shard node's answer until the request is answered.
     pub(crate) fn reserve(&self, answer: &impl Message) -> Result<(), ApiError> {
         self.memory.reserve(answer.encoded_len())

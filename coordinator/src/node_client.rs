@@ -147,6 +147,10 @@ requests! {
         Read encode_text(EncodeTextRequest) -> EncodeTextResponse;
         Write store_model_file(StoreModelFileRequest) -> StoreModelFileResponse;
         Write prepare_model(PrepareModelRequest) -> PrepareModelResponse;
+        Read project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse;
+        Read read_projection(ReadProjectionRequest) -> ReadProjectionResponse;
+        Write announce_subscription(AnnounceSubscriptionRequest.header) -> AnnounceSubscriptionResponse;
+        Lookup list_group_events(ListGroupEventsRequest.header) -> ListGroupEventsResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;
     }
     MetadataServiceClient {

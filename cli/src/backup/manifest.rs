@@ -47,7 +47,7 @@ impl GroupManifest {
 }
 
 /// A backup of one collection.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
     /// The collection's own name. In backups of earlier versions it may be an alias.

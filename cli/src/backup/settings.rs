@@ -1,11 +1,11 @@
 //! The settings of a collection, as a manifest has them.
 
-use omma_client::CollectionOptions;
-use omma_client::proto::{Collection, NamedVector, Quantization, VectorSpace};
+use omma_client::proto::{Collection, NamedVector, Projection, Quantization, VectorSpace};
+use omma_client::{ClientError, CollectionOptions, Omma};
 use omma_common::ids::{FIRST_VECTOR, VectorId};
 use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Settings {
     /// That of the default vector, as is the dimension.
     vector_space: String,
@@ -29,7 +29,7 @@ pub(crate) struct Settings {
 }
 
 /// A named vector.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Vector {
     pub(super) name: String,
     pub(super) id: VectorId,
@@ -40,13 +40,15 @@ pub(super) struct Vector {
     pub(super) background: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) regions: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) projection: Option<Projection>,
 }
 
 impl Vector {
     fn of(vector: NamedVector) -> Self {
-        let NamedVector { name, id, vector_space, model, background, regions, state: _, image_count: _ } = vector;
+        let NamedVector { name, id, vector_space, model, background, regions, projection, state: _, image_count: _ } = vector;
         let VectorSpace { id: vector_space, dimension } = vector_space.unwrap_or_default();
-        Self { name, id, vector_space, dimension, model, background, regions }
+        Self { name, id, vector_space, dimension, model, background, regions, projection }
     }
 
     pub(super) fn space(&self) -> VectorSpace {
@@ -94,6 +96,15 @@ impl Settings {
             picture_url,
             expiry_attribute,
         }
+    }
+
+    /// The same with the numbers of the projections, which a collection only names by their digests.
+    pub(super) async fn read(omma: &Omma, collection: &Collection) -> Result<Self, ClientError> {
+        let mut settings = Self::of(collection);
+        for vector in settings.vectors.iter_mut().filter(|vector| vector.projection.is_some()) {
+            vector.projection = Some(omma.get_projection(&collection.name, &vector.name).await?);
+        }
+        Ok(settings)
     }
 
     /// At least one, the oldest first.

@@ -71,7 +71,7 @@ pub(super) async fn collection(omma: &Omma, store: &Store, begun: BeginBackupRes
     groups.iter().for_each(|group| digest.join(&group.digest));
     let whole = Manifest {
         format: FORMAT,
-        settings: Settings::of(&collection),
+        settings: Settings::read(omma, &collection).await?,
         collection: collection.name,
         images: groups.iter().map(|group| group.images).sum(),
         digest: digest.to_hex(),

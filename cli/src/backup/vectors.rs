@@ -5,6 +5,7 @@ use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::ids::FIRST_VECTOR;
 use omma_common::limits::MAX_VECTORS;
 use omma_common::models::{computes, own_space_id, recommended};
+use omma_common::projection::{is_supplied, source_of};
 
 use super::settings::{Settings, Vector};
 use crate::exit::CliError;
@@ -33,6 +34,7 @@ pub(super) async fn prepare(
             model: model.map(|model| model.name).unwrap_or_default(),
             name: vector.name,
             regions: vector.regions,
+            projection: vector.projection,
         });
     }
     Ok(vectors)
@@ -109,9 +111,10 @@ async fn set_default(omma: &Omma, into: &Collection, settings: &Settings) -> Res
 pub(super) async fn fill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let (collection, mut jobs) = (omma.get_collection(name).await?, Vec::new());
     for vector in &collection.vectors {
-        if !vector.model.is_empty() && vector.image_count() < collection.image_count() {
-            let NamedVector { name: own_name, model, background, vector_space, regions, .. } = vector.clone();
-            let again = NewVector { name: own_name, model, background, vector_space, regions };
+        if !is_supplied(vector) && vector.image_count() < source_of(vector, &collection.vectors).map_or(collection.image_count(), NamedVector::image_count) {
+            let NamedVector { name: own_name, model, background, vector_space, regions, projection, .. } = vector.clone();
+            let projection = if projection.is_some() { Some(omma.get_projection(name, &own_name).await?) } else { None };
+            let again = NewVector { name: own_name, model, background, vector_space, regions, projection };
             jobs.push((vector.name.clone(), omma.add_vector(name, again).await?.job_id));
         }
     }

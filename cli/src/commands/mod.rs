@@ -7,15 +7,19 @@ pub(crate) mod collection;
 pub(crate) mod delete;
 pub(crate) mod duplicates;
 pub(crate) mod get;
+mod hit_table;
 pub(crate) mod index;
 pub(crate) mod jobs;
 pub(crate) mod keys;
+pub(crate) mod learn;
 pub(crate) mod list;
 pub(crate) mod model;
 mod nothing_found;
+pub(crate) mod recommend;
 pub(crate) mod search;
 pub(crate) mod serve;
 pub(crate) mod status;
+pub(crate) mod subscription;
 
 use omma_client::{Builder, Omma};
 

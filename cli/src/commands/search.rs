@@ -7,7 +7,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use omma_client::proto::query::Target;
 use omma_client::proto::weighted_target::Target as Part;
 use omma_client::proto::{
-    BoundingBox, Consistency, Embedding, Filter, GroupBy, Hit, Query, SearchResponse, SearchTimings, WeightedVector,
+    BoundingBox, Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedVector,
 };
 use omma_client::{SearchOptions, filter, query};
 use omma_common::boxes;
@@ -18,10 +18,10 @@ use omma_common::models::SENTENCES_ADVICE;
 use omma_sync::{Limits, scale_to_fit};
 use serde_json::json;
 
+use super::hit_table::hit_table;
 use super::{Context, duplicates, nothing_found};
 use crate::args::InCollection;
 use crate::exit::CliError;
-use crate::table::Table;
 use crate::text::{count, duration, proto_duration};
 
 #[derive(Debug, Args)]
@@ -58,6 +58,9 @@ pub(crate) struct SearchArgs {
     /// longer.
     #[arg(long, value_name = "FACTOR", value_parser = number(0.1, 100.0))]
     accuracy: Option<f32>,
+    /// Prefer hits that differ from each other, from 0 to 1: `--diverse` is `--diverse=0.5`.
+    #[arg(long, value_name = "HOW MUCH", num_args = 0..=1, require_equals = true, default_missing_value = "0.5", value_parser = number(0.0, 1.0))]
+    diverse: Option<f32>,
     /// Return at most one hit for each value of this attribute, such as a product number.
     #[arg(long, value_name = "ATTRIBUTE")]
     group_by: Option<String>,
@@ -74,7 +77,7 @@ pub(crate) struct SearchArgs {
     /// Return the copies of one picture or stored image, and say what kind each is. A second look at the pictures decides,
     /// not the score.
     #[arg(long, conflicts_with_all = ["vectors", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
-                                      "distinct", "filter", "consistency", "allow_partial", "crop", "without_regions"])]
+                                      "distinct", "diverse", "filter", "consistency", "allow_partial", "crop", "without_regions"])]
     copies: bool,
     /// Only images whose attributes satisfy this filter, such as "colour = 'red' and price < 10"; see below.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
@@ -149,6 +152,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         min_score: args.min_score,
         min_relevance: args.min_relevance.or(args.only_alike.then_some(query::ALIKE)),
         accuracy: args.accuracy,
+        diversity: args.diverse,
         filter: args.filter,
         vectors: args.vectors,
         group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
@@ -184,7 +188,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     {
         nothing_found::tell_wrong_name(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
-    context.output.result(|| json!(answer), || human(collection, &answer, hits(&answer)))
+    context.output.result(|| json!(answer), || human(collection, &answer, hit_table(&answer.hits)))
 }
 
 /// The query for `parts`, of which `crop` is for the only picture or stored image that is wanted.
@@ -202,7 +206,7 @@ fn target(parts: Vec<(Part, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<
     Ok(query)
 }
 
-fn crop(text: &str) -> Result<BoundingBox, String> {
+pub(super) fn crop(text: &str) -> Result<BoundingBox, String> {
     boxes::parse(text).map_err(|problem| format!("it {problem}"))
 }
 
@@ -292,32 +296,6 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
         }
     }
     out
-}
-
-fn hits(answer: &SearchResponse) -> String {
-    let mut columns = vec![">rank", ">score"];
-    columns.extend(answer.hits.iter().any(|hit| hit.relevance.is_some()).then_some(">relevance"));
-    columns.push("id");
-    let has_boxes = answer.hits.iter().any(|hit| hit.r#box.is_some());
-    columns.extend(has_boxes.then_some("where"));
-    columns.extend(answer.hits.iter().any(|hit| !hit.attributes.is_empty()).then_some("attributes"));
-    let mut table = Table::new(&columns);
-    for (i, hit) in answer.hits.iter().enumerate() {
-        let attributes = json!(hit.attributes).to_string();
-        let mut cells = vec![(i + 1).to_string(), format!("{:.4}", hit.score)];
-        cells.extend(hit.relevance.map(|relevance| format!("{relevance:.2}")));
-        cells.extend([Some(hit.id.clone()), has_boxes.then(|| place(hit)), Some(attributes)].into_iter().flatten());
-        table.row(cells);
-    }
-    table.render()
-}
-
-/// The box of a hit, as `--box` takes it.
-fn place(hit: &Hit) -> String {
-    let Some(part) = hit.r#box else { return String::new() };
-    let numbers =
-        boxes::to_array(part).map(|number| format!("{:.2}", (number * 100.0 + 0.01).floor() / 100.0)).join(",");
-    format!("{} {numbers}", if hit.located { "exactly" } else { "around" })
 }
 
 /// One line with the total time and the steps that took time.

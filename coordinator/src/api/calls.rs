@@ -8,8 +8,8 @@ use axum::http::Method;
 
 use super::table::Table;
 use super::{
-    aliases, backup, cluster, collections, delete, delete_matching, duplicates, get, jobs, list, models, nodes, put,
-    search, vectors,
+    aliases, backup, cluster, collections, delete, delete_matching, duplicates, events, get, jobs, learn, list, models, nodes, projections, put, recommend,
+    search, subscriptions, vectors,
 };
 use crate::access::Role::{Admin, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
@@ -31,6 +31,8 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
     of_models(&mut table);
     of_vectors_and_jobs(&mut table);
     of_duplicates(&mut table);
+    of_learning(&mut table);
+    of_subscriptions(&mut table);
     table
 });
 
@@ -134,6 +136,31 @@ fn of_duplicates(t: &mut Table) {
         .plain(GET, "/v1/collections/{collection}/copies/{reference}");
 }
 
+fn of_learning(t: &mut Table) {
+    t.in_collection(Read, recommend::recommend, |m| CollectionOrAlias(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/recommend");
+    t.call(Admin, learn::learn, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/learn");
+    t.in_collection(Read, projections::get, |m| CollectionOrAlias(&m.collection))
+        .or(Admin)
+        .plain(GET, "/v1/collections/{collection}/vectors/{vector}/projection");
+}
+
+fn of_subscriptions(t: &mut Table) {
+    t.in_collection(Write, subscriptions::create, |m| CollectionOrAlias(&m.collection))
+        .or(Admin)
+        .plain(PUT, "/v1/collections/{collection}/subscriptions/{subscription}");
+    t.in_collection(Read, subscriptions::list, |m| CollectionOrAlias(&m.collection))
+        .or(Write)
+        .or(Admin)
+        .plain(GET, "/v1/collections/{collection}/subscriptions");
+    t.in_collection(Write, subscriptions::delete, |m| CollectionOrAlias(&m.collection))
+        .or(Admin)
+        .plain(DELETE, "/v1/collections/{collection}/subscriptions/{subscription}");
+    t.in_collection(Read, events::list, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/subscriptions/{subscription}/events");
+    t.follow_events(Read).route(GET, "/v1/collections/{collection}/subscriptions/{subscription}/stream", http::events::stream());
+}
+
 #[cfg(test)]
 mod tests {
     use prost::Message;
@@ -158,7 +185,7 @@ mod tests {
     #[test]
     fn only_calls_that_read_can_do_without_write_or_admin() {
         for row in &CALLS.rows {
-            let reads = ["Get", "List", "Count", "Search"]
+            let reads = ["Get", "List", "Count", "Search", "Recommend", "Follow"]
                 .iter()
                 .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
             let is_part = row.rpc.name == "UploadModelFile";

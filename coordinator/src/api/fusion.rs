@@ -25,8 +25,10 @@ pub(super) fn choose<'a>(
     let can_encode = |vector: &NamedVector| {
         parts.iter().all(|part| match part.target {
             Target::Text(_) => !vector.model.is_empty() && takes_words(vector),
-            Target::Picture(_) => !vector.model.is_empty(),
-            Target::Embedding(_) | Target::ImageId(_) => part.crop.is_none() || !vector.model.is_empty(),
+            // A part of a picture is looked for among regions, which a projection does not have.
+            _ if part.crop.is_some() => !vector.model.is_empty(),
+            Target::Picture(_) => !collection.source_of(vector).model.is_empty(),
+            Target::Embedding(_) | Target::ImageId(_) => true,
         })
     };
     let (field, embedding) =

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
+use omma_common::ids::FIRST_VECTOR;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 
 use super::validate;
+use crate::cluster_map::map::dimension;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::router::GroupReader;
@@ -56,6 +58,30 @@ pub(super) async fn stored_image(
     let request = pb::BatchGetImagesRequest { ids, include_embedding, include_thumbnail, ..Default::default() };
     let image = images(reader, &request, false).await?.pop();
     image.ok_or_else(|| ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}")))
+}
+
+/// Takes the embedding of `vector` out of an image.
+pub(super) fn embedding_of(image: &mut pb::Image, vector: &pb::NamedVector) -> Option<Vec<f32>> {
+    let own = if vector.id == FIRST_VECTOR { image.embedding.take() } else { image.embeddings.remove(&vector.name) };
+    own.map(|embedding| embedding.values)
+}
+
+/// The embeddings of those of the images that exist and have `vector`, by id.
+pub(super) async fn embeddings(
+    reader: GroupReader<'_>,
+    vector: &pb::NamedVector,
+    ids: Vec<String>,
+) -> Result<HashMap<String, Vec<f32>>, ApiError> {
+    /// Images come with all their vectors, which must fit into one message.
+    const AT_ONCE: usize = 100;
+    let mut found = HashMap::new();
+    for ids in ids.chunks(AT_ONCE) {
+        let request = pb::BatchGetImagesRequest { ids: ids.to_vec(), include_embedding: true, ..Default::default() };
+        let images = images(GroupReader { context: &reader.context.for_step(), ..reader }, &request, false).await?;
+        reader.context.memory.reserve(images.len() * dimension(vector) * size_of::<f32>())?;
+        found.extend(images.into_iter().filter_map(|mut image| embedding_of(&mut image, vector).map(|own| (image.id, own))));
+    }
+    Ok(found)
 }
 
 /// Returns the images that exist, in the order of the ids. An id that occurs twice is answered twice.

@@ -8,7 +8,9 @@ mod cluster;
 mod collections;
 mod delete;
 mod delete_matching;
+mod diversity;
 mod duplicates;
+mod events;
 mod filter;
 mod fusion;
 #[cfg(any(test, fuzzing))]
@@ -16,18 +18,22 @@ pub(crate) mod fuzzing;
 mod get;
 mod ingest;
 mod jobs;
+mod learn;
 mod list;
 mod mixture;
 mod models;
 mod moves;
 mod nodes;
 mod pages;
+mod projections;
 mod propose;
 mod put;
+mod recommend;
 mod request_id;
 mod search;
 mod second_look;
 mod status;
+mod subscriptions;
 mod table;
 mod target;
 pub(crate) mod transport_errors;
@@ -38,6 +44,7 @@ mod vectors;
 
 use std::sync::Arc;
 
+use omma_common::error::{ApiError, Reason};
 use tonic::{Response, Status};
 
 pub(crate) use self::calls::CALLS;
@@ -48,3 +55,9 @@ type RpcResult<T> = Result<Response<T>, Status>;
 /// The state that all calls share.
 #[derive(Debug, Clone)]
 pub(crate) struct Api(pub(crate) Arc<Coordinator>);
+
+/// Runs a long computation off the async workers.
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
+    let failed = |error| ApiError::new(Reason::Internal, format!("a computation has failed: {error}"));
+    tokio::task::spawn_blocking(work).await.map_err(failed)
+}

@@ -103,12 +103,12 @@ pub(super) async fn delete(
 }
 
 /// The addresses of the shard nodes, ordered and each once: a node may have replaced another one at its address.
-fn addresses(map: &ClusterMap) -> Vec<&str> {
+pub(super) fn addresses(map: &ClusterMap) -> Vec<&str> {
     let all: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
     all.into_iter().collect()
 }
 
-async fn call<R: NodeRequest>(context: &Context, address: &str, request: R) -> Result<R::Response, CallError> {
+pub(super) async fn call<R: NodeRequest>(context: &Context, address: &str, request: R) -> Result<R::Response, CallError> {
     context.cluster().nodes.get(address)?.call(context.deadline.within(NODE_TIMEOUT), request).await
 }
 

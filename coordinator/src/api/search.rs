@@ -13,7 +13,7 @@ use omma_proto::v1::weighted_target::Target;
 use prost::Message;
 
 use super::target::TargetResolver;
-use super::{filter, fusion, second_look, unknown_attributes, validate};
+use super::{diversity, filter, fusion, second_look, unknown_attributes, validate};
 use crate::access::Scope;
 use crate::cluster_map::Collection;
 use crate::context::Context;
@@ -98,12 +98,17 @@ async fn search(
             return Err(error);
         }
     }
-    let ready: Vec<_> = prepared.iter().flatten().map(second_look::widened).collect();
+    let candidates: Vec<_> = prepared.iter().flatten().map(diversity::widened).collect();
+    let ready: Vec<_> = candidates.iter().map(second_look::widened).collect();
     let mut found = if ready.is_empty() { Vec::new() } else { search_groups(reader, &ready, options).await? };
-    let of_pictures = prepared.iter().flatten().zip(&mut found).filter(|(query, _)| !query.thumbnail.is_empty());
+    let of_pictures = candidates.iter().zip(&mut found).filter(|(query, _)| !query.thumbnail.is_empty());
     let looks: Vec<_> =
         of_pictures.map(|(query, answer)| Box::pin(second_look::take(reader, options, query, answer))).collect();
     futures::stream::iter(looks).buffer_unordered(LOOKS_AT_ONCE).try_collect::<()>().await?;
+    for (query, answer) in prepared.iter().flatten().zip(&mut found).filter(|(query, _)| query.diversity > 0.0) {
+        Box::pin(diversity::choose(reader, query, &mut answer.hits)).await?;
+        answer.timings.get_or_insert_default().total = options.begun.elapsed().try_into().ok();
+    }
     if found.iter().any(|response| response.hits.is_empty()) {
         Box::pin(explain_empty(reader, &ready, &mut found)).await;
     }
@@ -127,13 +132,14 @@ async fn explain_empty(reader: GroupReader<'_>, queries: &[EncodedQuery], found:
 }
 
 /// Checks a query and finds its embedding.
-async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Result<EncodedQuery, ApiError> {
+pub(super) async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Result<EncodedQuery, ApiError> {
     let limits = &reader.context.coordinator.limits;
     let filter = filter::read(&format!("{path}.filter"), query.filter.as_ref())?;
     let k = validate::k(&format!("{path}.k"), query.k, limits)?;
     let min_score = validate::min_score(&format!("{path}.min_score"), query.min_score)?;
     let min_relevance = validate::min_relevance(&format!("{path}.min_relevance"), query.min_relevance)?;
     let accuracy = validate::accuracy(&format!("{path}.accuracy"), query.accuracy)?;
+    let diversity = validate::diversity(&format!("{path}.diversity"), query.diversity)?;
     let by = validate::group_by(&format!("{path}.group_by"), query.group_by, limits)?;
     let by = match (query.distinct, by) {
         (true, Some(_)) => return Err(ApiError::field(format!("{path}.distinct"), "cannot be combined with group_by")),
@@ -149,7 +155,7 @@ async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Query) -> Res
     let relevant = min_relevance
         .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
     let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
-    Ok(EncodedQuery { k, min_score, accuracy, by, filter, has_box, include_hidden: query.include_hidden, ..encoded })
+    Ok(EncodedQuery { k, min_score, accuracy, diversity, by, filter, has_box, include_hidden: query.include_hidden, ..encoded })
 }
 
 /// Finds the query's embedding for each of its vectors.

@@ -22,7 +22,7 @@ use tower::service_fn;
 #[cfg(any(test, fuzzing))]
 use super::fuzzing;
 use super::unary::{self, Rpc, ScopeOf};
-use super::{Api, ingest};
+use super::{Api, events, ingest};
 use crate::access::Role;
 use crate::cluster_map::Collection;
 use crate::context::Context;
@@ -134,6 +134,23 @@ impl Table {
             serve,
             #[cfg(any(test, fuzzing))]
             fuzzing::in_collection(fuzzing::ingest_one),
+        )
+    }
+
+    /// Adds the stream of events, which checks its rights again and again.
+    pub(super) fn follow_events(&mut self, role: Role) -> NewRow<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
+        let serve: Box<Serve> = Box::new(|api, rpc, request| {
+            let mut grpc = grpc(&api);
+            let service = service_fn(move |request| -> BoxFuture<'static, _> {
+                Box::pin(events::follow(api.clone(), rpc, request))
+            });
+            Box::pin(async move { grpc.server_streaming(service, request).await })
+        });
+        self.add(
+            role,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzzing::in_collection(events::list),
         )
     }
 

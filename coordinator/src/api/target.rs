@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, not};
-use omma_common::ids::FIRST_VECTOR;
 use omma_common::models::SENTENCES_ADVICE;
 use omma_common::regions::regions_of;
 use omma_common::vector;
@@ -15,7 +14,7 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
 use super::any_node;
-use super::get::stored_image;
+use super::get::{embedding_of, stored_image};
 use super::mixture::{self, Term};
 use super::validate::{self, QueryTerm};
 use crate::cluster_map::map::{dimension, space_id};
@@ -106,7 +105,22 @@ impl TargetResolver<'_> {
         regions_of(self.vector, &self.reader.collection.entry.vectors).filter(|_| self.with_regions)
     }
 
-    async fn part(&self, QueryTerm { field, target, crop, .. }: QueryTerm) -> Result<Part, ApiError> {
+    async fn part(&self, term: QueryTerm) -> Result<Part, ApiError> {
+        let is_embedding = matches!(term.target, Target::Embedding(_));
+        let Some(projection) = self.vector.projection.clone().filter(|_| !is_embedding) else {
+            return self.own_part(term).await;
+        };
+        let source = TargetResolver { vector: self.reader.collection.source_of(self.vector), with_regions: false, ..*self };
+        let mut part = Box::pin(source.own_part(term)).await?;
+        if let Subject::Embedding(embedding) = &mut part.subject {
+            let request = node::ProjectEmbeddingRequest { projection: Some(projection), embedding: embedding.clone() };
+            let projected = any_node::ask(self.reader.context, "project the query", request, |_, answer| Ok(answer));
+            *embedding = Box::pin(projected).await?.embedding;
+        }
+        Ok(part)
+    }
+
+    async fn own_part(&self, QueryTerm { field, target, crop, .. }: QueryTerm) -> Result<Part, ApiError> {
         match target {
             Target::Embedding(mut embedding) => {
                 validate::embedding(&field, &mut embedding.values, self.vector)?;
@@ -146,12 +160,9 @@ impl TargetResolver<'_> {
 
     /// The embedding of a stored image. If the model has not seen the image yet, it gets the thumbnail now.
     async fn stored(&self, field: &str, id: &str) -> Result<Part, ApiError> {
-        let mut image = stored_image(self.reader, id, false).await?;
-        let stored =
-            if self.vector.id == FIRST_VECTOR { image.embedding } else { image.embeddings.remove(&self.vector.name) };
-        if let Some(stored) = stored {
+        if let Some(stored) = embedding_of(&mut stored_image(self.reader, id, false).await?, self.vector) {
             return Ok(Part {
-                subject: Subject::Embedding(vector::to_bytes(&stored.values)),
+                subject: Subject::Embedding(vector::to_bytes(&stored)),
                 rest: Default::default(),
             });
         }

@@ -15,7 +15,7 @@ use omma_proto::v1 as pb;
 pub(crate) use self::images::{
     attribute, attributes, embedding, etags, image, image_count, images, new_id, of_file, picture,
 };
-pub(crate) use self::reads::{accuracy, freshness, group_by, k, min_relevance, min_score, query_count};
+pub(crate) use self::reads::{accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count};
 pub(crate) use self::spaces::{Surroundings, encodable, new_vector, quantization};
 pub(crate) use self::targets::{QueryTerm, target_parts};
 use crate::config::Limits;

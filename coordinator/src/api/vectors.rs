@@ -3,13 +3,14 @@
 use std::time::SystemTime;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_VECTORS;
+use omma_common::limits::{MAX_PROJECTIONS, MAX_VECTORS};
 use omma_common::models::whole_space;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
 
 use super::collections::change;
+use super::projections;
 use super::propose::other_refusal;
 use super::request_id::identity;
 use super::validate::{self, Surroundings};
@@ -30,6 +31,15 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
             Reason::VectorInUse,
             "searches by this vector, and no other model is ready to take over: wait for its job, or choose another default",
         ),
+        MetadataRefusal::VectorNeeded => (
+            Reason::VectorInUse,
+            "has a learned vector or a subscription that needs this one: drop that first",
+        ),
+        MetadataRefusal::TooManyProjections => {
+            let (count, mib) = (MAX_PROJECTIONS.0, MAX_PROJECTIONS.1 >> 20);
+            let text = format!("a cluster has at most {count} projections, of {mib} MiB together: drop a learned vector");
+            return ApiError::new(Reason::TooManyCollections, text).with_limit("projections", count);
+        }
         MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
         MetadataRefusal::TooManyVectors => {
             let problem = format!("is one too many: a collection has at most {MAX_VECTORS}");
@@ -64,7 +74,7 @@ pub(super) async fn of_new_collection(
     let mut checked: Vec<pb::NewVector> = Vec::new();
     for (i, new) in vectors.into_iter().enumerate() {
         let path = format!("vectors[{i}].");
-        let new = validate::new_vector(&path, new, Surroundings { vectors: &checked, ..within })?;
+        let new = complete(context, &path, new, Surroundings { vectors: &checked, ..within }).await?;
         check_can_follow(&path, &new, without_thumbnails)?;
         let is_twin = |other: &pb::NewVector| other.vector_space == new.vector_space && other.regions == new.regions;
         if checked.iter().any(|other| other.name == new.name || (is_twin(other) && !new.model.is_empty())) {
@@ -73,6 +83,14 @@ pub(super) async fn of_new_collection(
         checked.push(new);
     }
     Ok(checked)
+}
+
+/// Checks a new vector, and completes it.
+async fn complete(context: &Context, path: &str, new: pb::NewVector, within: Surroundings<'_>) -> Result<pb::NewVector, ApiError> {
+    match new.projection {
+        Some(_) => Box::pin(projections::prepare(context, path, new, within.vectors)).await,
+        None => validate::new_vector(path, new, within),
+    }
 }
 
 fn check_can_follow(path: &str, new: &pb::NewVector, without_thumbnails: bool) -> Result<(), ApiError> {
@@ -88,7 +106,8 @@ fn check_can_follow(path: &str, new: &pb::NewVector, without_thumbnails: bool) -
 fn default_first(collection: &pb::Collection) -> Vec<pb::NewVector> {
     let mut vectors = collection.vectors.clone();
     vectors.sort_by_key(|vector| vector.name != collection.default_vector);
-    let as_added = |pb::NamedVector { name, model, vector_space, background, regions, .. }| pb::NewVector {
+    let as_added = |pb::NamedVector { name, model, vector_space, background, regions, projection, .. }| pb::NewVector {
+        projection,
         name,
         model,
         vector_space,
@@ -100,23 +119,33 @@ fn default_first(collection: &pb::Collection) -> Vec<pb::NewVector> {
 
 pub(super) async fn add(context: Context, request: pb::AddVectorRequest) -> Result<pb::AddVectorResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
+    add_once(&context, &identity, request).await
+}
+
+/// Adds a vector for the request with this `identity`.
+pub(super) async fn add_once(
+    context: &Context,
+    identity: &node::RequestIdentity,
+    request: pb::AddVectorRequest,
+) -> Result<pb::AddVectorResponse, ApiError> {
     let name = request.collection;
     validate::collection_name("collection", &name)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let new = request.vector.ok_or_else(|| ApiError::field("vector", "must be set"))?;
     let collection = map.collection(&name);
-    if new.regions && collection.is_none() {
+    if (new.regions || new.projection.is_some()) && collection.is_none() {
         return Err(unknown_collection(&name));
     }
     let vectors = &collection.map(|collection| default_first(&collection.entry)).unwrap_or_default();
-    let new = validate::new_vector(
-        "vector.",
-        new,
-        Surroundings { models: &map.models, knows_regions: map.knows_regions, vectors },
-    )?;
+    let is_filling = |v: &pb::NamedVector| v.state() == pb::VectorState::Filling && new.projection.iter().any(|p| p.source == v.name);
+    if collection.is_some_and(|collection| collection.entry.vectors.iter().any(is_filling)) {
+        return Err(ApiError::field("vector.projection.source", "is still being filled: wait for its job"));
+    }
+    let within = Surroundings { models: &map.models, knows_regions: map.knows_regions, vectors };
+    let new = complete(context, "vector.", new, within).await?;
     check_can_follow("vector.", &new, map.collections.get(&name).is_some_and(|c| c.entry.without_thumbnails))?;
     let add = node::AddVector { collection: name.clone(), vector: Some(new), time: Some(SystemTime::now().into()) };
-    let done = change(&context, &identity, &name, Command::AddVector(add)).await?;
+    let done = change(context, identity, &name, Command::AddVector(add)).await?;
     Ok(pb::AddVectorResponse { collection: Some(done.collection), job_id: done.job_id })
 }
 

@@ -12,7 +12,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{GetMetadataRequest, GetMetadataResponse, ModelTraits};
+use omma_proto::internal::v1::{Calibration, ScoreScale, GetMetadataRequest, GetMetadataResponse, ModelTraits};
 use omma_proto::v1::NamedVector;
 use parking_lot::Mutex;
 use rand::RngExt;
@@ -93,8 +93,13 @@ impl ClusterCache {
         self.map.borrow().clone()
     }
 
-    /// The traits of a vector's model; `None` if it has no model, or no node has loaded that yet.
+    /// The traits of a vector's model or projection; `None` if it has neither, or no node has loaded the model yet.
     pub(crate) fn traits(&self, vector: &NamedVector) -> Option<ModelTraits> {
+        if let Some(projection) = &vector.projection {
+            let scale = ScoreScale { unrelated: projection.unrelated_score, alike: projection.alike_score };
+            let pictures = Some(scale).filter(|scale| scale.alike > scale.unrelated);
+            return Some(ModelTraits { calibration: Some(Calibration { pictures, texts: None }), takes_words: false });
+        }
         self.traits
             .lock()
             .get(omma_common::models::own_space_id(space_id(vector)))

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FIRST_VECTOR, GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOTS, slot_of};
-use omma_proto::internal::v1::{Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange};
+use omma_proto::internal::v1::{Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry};
 use omma_proto::v1::{Model, NamedVector, NodeState, VectorSpace};
 
 use crate::node_client::NodeRequest;
@@ -38,6 +38,11 @@ impl Collection {
         Some(self.vector(field, name)?)
             .filter(|vector| !vector.regions)
             .ok_or_else(|| ApiError::field(field, problem()))
+    }
+
+    /// The vector that `vector` is a projection of, or else that itself.
+    pub(crate) fn source_of<'a>(&'a self, vector: &'a NamedVector) -> &'a NamedVector {
+        omma_common::projection::source_of(vector, &self.entry.vectors).unwrap_or(vector)
     }
 
     /// The vector of the embedding in `field`, which names none.
@@ -97,6 +102,10 @@ pub(crate) struct ClusterMap {
     pub(crate) encoder_space: Option<VectorSpace>,
     /// All nodes know regions and the vector spaces of whole pictures. During an upgrade, some may not.
     pub(crate) knows_regions: bool,
+    /// The same of projections and subscriptions.
+    knows_subscriptions: bool,
+    /// Without their embeddings.
+    subscriptions: Vec<SubscriptionEntry>,
     /// Ordered by name.
     pub(crate) models: Vec<Model>,
     /// Ordered by id.
@@ -183,6 +192,8 @@ impl ClusterMap {
             aliases: metadata.aliases.into_iter().map(|alias| (alias.name, alias.collection)).collect(),
             encoder_space: metadata.encoder_space.filter(|s| !s.id.is_empty()),
             knows_regions: metadata.feature_level >= omma_common::limits::REGIONS_FEATURE_LEVEL,
+            knows_subscriptions: metadata.feature_level >= omma_common::limits::SUBSCRIPTIONS_FEATURE_LEVEL,
+            subscriptions: metadata.subscriptions,
             moves_paused: metadata.moves_paused,
             slot_moves: metadata.slot_moves,
             last_move_id: metadata.last_move_id,
@@ -198,6 +209,17 @@ impl ClusterMap {
     /// The model that the shard nodes were started with.
     pub(crate) fn default_model(&self) -> Option<&Model> {
         self.models.iter().find(|model| model.vector_space == self.encoder_space)
+    }
+
+    /// Checks that all nodes know projections and subscriptions, which the request's `field` asks for.
+    pub(crate) fn check_upgraded(&self, field: &str) -> Result<(), ApiError> {
+        let problem = "needs a newer version of Omma on some shard nodes: finish the upgrade first";
+        if self.knows_subscriptions { Ok(()) } else { Err(ApiError::field(field, problem)) }
+    }
+
+    /// The subscriptions of a collection, the oldest first.
+    pub(crate) fn subscriptions(&self, uid: u64) -> impl Iterator<Item = &SubscriptionEntry> {
+        self.subscriptions.iter().filter(move |entry| entry.collection_uid == uid)
     }
 
     /// The group that owns the slot of an image id.

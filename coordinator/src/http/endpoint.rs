@@ -48,6 +48,8 @@ pub(crate) struct Endpoint {
     /// Whether all other parameters are attributes.
     pub(super) takes_attributes: bool,
     pub(super) body: BodyKind,
+    /// Whether the answer is a stream of server-sent events.
+    pub(super) is_stream: bool,
     /// `None`: a JPEG.
     pub(super) answer: Option<SchemaOf>,
     pub(super) serve: fn(Call) -> BoxFuture<'static, Answer>,
@@ -57,7 +59,7 @@ impl Endpoint {
     /// An endpoint without parameters and body.
     pub(super) fn new<A: JsonSchema>(name: &'static str, serve: fn(Call) -> BoxFuture<'static, Answer>) -> Self {
         let (body, answer) = (BodyKind::Nothing, Some(SchemaGenerator::subschema_for::<A> as SchemaOf));
-        Self { name, takes_fields: false, more_parameters: None, takes_attributes: false, body, answer, serve }
+        Self { name, takes_fields: false, more_parameters: None, takes_attributes: false, is_stream: false, body, answer, serve }
     }
 
     /// An RPC in its JSON form. The fields of the request that are not in the path or in headers are the query string of

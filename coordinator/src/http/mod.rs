@@ -9,6 +9,7 @@ pub(crate) mod cluster;
 mod conditions;
 pub(crate) mod copies;
 mod endpoint;
+pub(crate) mod events;
 mod failure;
 mod form;
 mod id_path;

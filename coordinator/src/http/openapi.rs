@@ -8,6 +8,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
 use super::endpoint::{BodyKind, Route, properties};
+use super::events::EVENT_STREAM;
 use super::failure::Error;
 use super::request::SESSION;
 
@@ -51,6 +52,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let endpoint = &route.endpoint;
     let answer = match (endpoint.answer.map(|schema| schema(generator)), endpoint.body) {
         (None, _) => json!({ "image/jpeg": { "schema": file() } }),
+        (Some(schema), _) if endpoint.is_stream => json!({ EVENT_STREAM: { "schema": schema } }),
         (Some(schema), BodyKind::Lines(_)) => json!({ LINES: { "schema": schema } }),
         (Some(schema), _) => json!({ JSON: { "schema": schema } }),
     };

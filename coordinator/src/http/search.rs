@@ -47,6 +47,8 @@ struct JsonQuery {
     min_relevance: Option<f32>,
     /// How thoroughly to look, as a multiple of what is usual: 0.1 to 100.
     accuracy: Option<f32>,
+    /// How much hits should differ from each other: 0 to 1.
+    diversity: Option<f32>,
     /// An attribute. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
     /// 1 to 1000; 0 means 1.
@@ -143,6 +145,7 @@ impl JsonQuery {
             min_score: self.min_score.or(other.min_score),
             min_relevance: self.min_relevance.or(other.min_relevance),
             accuracy: self.accuracy.or(other.accuracy),
+            diversity: self.diversity.or(other.diversity),
             group_by: self.group_by.or(other.group_by),
             group_size: if self.group_size == 0 { other.group_size } else { self.group_size },
             distinct: self.distinct || other.distinct,
@@ -177,6 +180,7 @@ impl JsonQuery {
             min_score: self.min_score,
             min_relevance: self.min_relevance,
             accuracy: self.accuracy,
+            diversity: self.diversity,
             filter: self.filter,
             group_by,
             distinct: self.distinct,

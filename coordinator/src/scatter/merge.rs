@@ -41,6 +41,8 @@ pub(crate) struct EncodedQuery {
     pub(crate) include_hidden: bool,
     /// That of its only picture, if its hits may get a second look; else empty.
     pub(crate) thumbnail: bytes::Bytes,
+    /// See `Query.diversity`.
+    pub(crate) diversity: f32,
     /// It is a part of a picture.
     pub(crate) has_box: bool,
 }
@@ -155,7 +157,7 @@ impl<'a> Merge<'a> {
                     attributes,
                     file_attributes,
                     r#box,
-                    located: false,
+                    ..Hit::default()
                 }
             };
             let hits = best.into_sorted().into_iter().map(hit).collect();

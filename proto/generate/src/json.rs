@@ -67,7 +67,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
         _ if READ_BY_REST.contains(&kind) => return vec![serde("skip")],
         ("BatchSearchResult", "response") => return vec![serde("flatten")],
         ("BeginBackupResponse" | "DeleteMatchingImagesResponse", _) => {}
-        _ if !is_list && ["Alias", "Collection", "Image", "Job"].contains(&kind) => {
+        _ if !is_list && ["Alias", "Collection", "Image", "Job", "Subscription"].contains(&kind) => {
             return vec![serde("flatten"), "#[schemars(required)]".into()];
         }
         _ => {}
@@ -87,6 +87,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
         (_, "Duration") => Some(form("Seconds")),
         (_, "Status") => Some(form("Failure")),
         (_, "AttributeCounts") => Some(form("CountsByName")),
+        (_, "LabelsEntry") => Some(serde("deserialize_with = \"crate::json::labels\"")),
         (_, "AttributesEntry") if is_read => Some(serde("deserialize_with = \"crate::json::attributes\"")),
         _ if is_read && kind.ends_with("Entry") => Some(serde("deserialize_with = \"crate::json::map\"")),
         _ if is_read && is_list => Some(serde("deserialize_with = \"crate::json::list\"")),
@@ -95,7 +96,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
-        "located" | "without_regions_count" => Some("crate::json::is_default"),
+        "because_of" | "located" | "numbers" | "without_regions_count" => Some("crate::json::is_default"),
         "copies" if message == "PutResult" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,

@@ -20,7 +20,9 @@ fn main() -> Result<()> {
     let mut prost = tonic_prost_build::Config::new();
     // Pictures and embeddings are not copied out of the received frame.
     prost.bytes([
+        ".omma.v1.CreateSubscriptionRequest.picture",
         ".omma.v1.NewImage.picture",
+        ".omma.v1.Projection.numbers",
         ".omma.v1.Query.picture",
         ".omma.v1.SearchCopiesRequest.picture",
         ".omma.v1.WeightedTarget.picture",

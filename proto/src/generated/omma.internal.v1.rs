@@ -97,6 +97,149 @@ impl ::prost::Name for Membership {
         "/omma.internal.v1.Membership".into()
     }
 }
+/// A subscription in the metadata.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SubscriptionEntry {
+    /// Never reused within the collection.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "3")]
+    pub subscription: ::core::option::Option<super::super::v1::Subscription>,
+    /// See VectorQuery. Coordinators do not get the embedding.
+    #[prost(uint32, tag = "4")]
+    pub vector_id: u32,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub embedding: ::prost::bytes::Bytes,
+    #[prost(float, tag = "6")]
+    pub missing_score: f32,
+    #[prost(uint32, tag = "7")]
+    pub regions_id: u32,
+    /// Parsed, and with the colours among its words.
+    #[prost(message, optional, tag = "8")]
+    pub filter: ::core::option::Option<super::super::v1::Filter>,
+}
+impl ::prost::Name for SubscriptionEntry {
+    const NAME: &'static str = "SubscriptionEntry";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SubscriptionEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SubscriptionEntry".into()
+    }
+}
+/// A subscription that a new record matches.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct SubscriptionMatch {
+    #[prost(uint64, tag = "1")]
+    pub subscription_id: u64,
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(message, optional, tag = "3")]
+    pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
+}
+impl ::prost::Name for SubscriptionMatch {
+    const NAME: &'static str = "SubscriptionMatch";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SubscriptionMatch".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SubscriptionMatch".into()
+    }
+}
+/// Where an event is. The events of one subscription from one group form a log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventPlace {
+    #[prost(uint64, tag = "1")]
+    pub subscription_id: u64,
+    /// The group that has stored the image. Its events stay there when slots move; another group takes them over with its last slots.
+    #[prost(uint32, tag = "2")]
+    pub origin: u32,
+    /// The key of the image's record. 0: the head of the log, which is no event.
+    #[prost(uint64, tag = "3")]
+    pub key: u64,
+}
+impl ::prost::Name for EventPlace {
+    const NAME: &'static str = "EventPlace";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.EventPlace".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.EventPlace".into()
+    }
+}
+/// An event, or the head of a log.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredEvent {
+    #[prost(message, optional, tag = "1")]
+    pub place: ::core::option::Option<EventPlace>,
+    #[prost(string, tag = "2")]
+    pub image_id: ::prost::alloc::string::String,
+    #[prost(float, tag = "3")]
+    pub score: f32,
+    #[prost(message, optional, tag = "4")]
+    pub r#box: ::core::option::Option<super::super::v1::BoundingBox>,
+    /// See PutRecords.put_micros.
+    #[prost(int64, tag = "5")]
+    pub put_micros: i64,
+    /// For a head: the key of the last event that was removed from the log.
+    #[prost(uint64, tag = "6")]
+    pub forgotten_key: u64,
+}
+impl ::prost::Name for StoredEvent {
+    const NAME: &'static str = "StoredEvent";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.StoredEvent".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.StoredEvent".into()
+    }
+}
+/// Removes old events, or all of subscriptions that are gone.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ForgetEvents {
+    /// Up to 4096 with the next field. The heads of their logs remember it.
+    #[prost(message, repeated, tag = "1")]
+    pub expired: ::prost::alloc::vec::Vec<EventPlace>,
+    #[prost(message, repeated, tag = "2")]
+    pub orphaned: ::prost::alloc::vec::Vec<EventPlace>,
+}
+impl ::prost::Name for ForgetEvents {
+    const NAME: &'static str = "ForgetEvents";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ForgetEvents".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ForgetEvents".into()
+    }
+}
+/// How far a reader is in the events of a subscription.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EventCursor {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(uint64, tag = "2")]
+    pub subscription_id: u64,
+    /// The key of the last event that it has of each origin.
+    #[prost(btree_map = "uint32, uint64", tag = "3")]
+    pub keys: ::prost::alloc::collections::BTreeMap<u32, u64>,
+}
+impl ::prost::Name for EventCursor {
+    const NAME: &'static str = "EventCursor";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.EventCursor".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.EventCursor".into()
+    }
+}
 /// Everything that the metadata group replicates: the cluster map and the collections.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Metadata {
@@ -158,6 +301,9 @@ pub struct Metadata {
     pub jobs: ::prost::alloc::vec::Vec<JobEntry>,
     #[prost(uint64, tag = "21")]
     pub last_job_id: u64,
+    /// Ordered by collection, then by id.
+    #[prost(message, repeated, tag = "22")]
+    pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionEntry>,
 }
 impl ::prost::Name for Metadata {
     const NAME: &'static str = "Metadata";
@@ -438,6 +584,9 @@ pub struct CollectionEntry {
     /// Highest id that a named vector of the collection has had.
     #[prost(uint32, tag = "4")]
     pub last_vector_id: u32,
+    /// The same of its subscriptions.
+    #[prost(uint64, tag = "5")]
+    pub last_subscription_id: u64,
 }
 impl ::prost::Name for CollectionEntry {
     const NAME: &'static str = "CollectionEntry";
@@ -457,7 +606,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<RequestIdentity>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -528,6 +677,11 @@ pub mod metadata_command {
         StartDuplicates(super::StartDuplicates),
         #[prost(message, tag = "31")]
         CompleteDuplicates(super::CompleteDuplicates),
+        /// Without its id.
+        #[prost(message, tag = "32")]
+        CreateSubscription(super::SubscriptionEntry),
+        #[prost(message, tag = "33")]
+        DeleteSubscription(super::DeleteSubscription),
     }
 }
 impl ::prost::Name for MetadataCommand {
@@ -658,7 +812,7 @@ impl ::prost::Name for DeleteModel {
     }
 }
 /// See omma.v1.CollectionService.AddVector.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AddVector {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
@@ -696,6 +850,23 @@ impl ::prost::Name for DropVector {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.DropVector".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSubscription {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeleteSubscription {
+    const NAME: &'static str = "DeleteSubscription";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.DeleteSubscription".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.DeleteSubscription".into()
     }
 }
 /// Starts a job that deletes by filter.
@@ -1234,6 +1405,12 @@ pub enum MetadataRefusal {
     JobNotFound = 27,
     JobEnded = 28,
     TooManyJobs = 29,
+    /// A projection or a subscription needs the vector.
+    VectorNeeded = 30,
+    TooManyProjections = 31,
+    SubscriptionExists = 32,
+    SubscriptionNotFound = 33,
+    TooManySubscriptions = 34,
 }
 impl MetadataRefusal {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1271,6 +1448,11 @@ impl MetadataRefusal {
             Self::JobNotFound => "METADATA_REFUSAL_JOB_NOT_FOUND",
             Self::JobEnded => "METADATA_REFUSAL_JOB_ENDED",
             Self::TooManyJobs => "METADATA_REFUSAL_TOO_MANY_JOBS",
+            Self::VectorNeeded => "METADATA_REFUSAL_VECTOR_NEEDED",
+            Self::TooManyProjections => "METADATA_REFUSAL_TOO_MANY_PROJECTIONS",
+            Self::SubscriptionExists => "METADATA_REFUSAL_SUBSCRIPTION_EXISTS",
+            Self::SubscriptionNotFound => "METADATA_REFUSAL_SUBSCRIPTION_NOT_FOUND",
+            Self::TooManySubscriptions => "METADATA_REFUSAL_TOO_MANY_SUBSCRIPTIONS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1305,6 +1487,11 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_JOB_NOT_FOUND" => Some(Self::JobNotFound),
             "METADATA_REFUSAL_JOB_ENDED" => Some(Self::JobEnded),
             "METADATA_REFUSAL_TOO_MANY_JOBS" => Some(Self::TooManyJobs),
+            "METADATA_REFUSAL_VECTOR_NEEDED" => Some(Self::VectorNeeded),
+            "METADATA_REFUSAL_TOO_MANY_PROJECTIONS" => Some(Self::TooManyProjections),
+            "METADATA_REFUSAL_SUBSCRIPTION_EXISTS" => Some(Self::SubscriptionExists),
+            "METADATA_REFUSAL_SUBSCRIPTION_NOT_FOUND" => Some(Self::SubscriptionNotFound),
+            "METADATA_REFUSAL_TOO_MANY_SUBSCRIPTIONS" => Some(Self::TooManySubscriptions),
             _ => None,
         }
     }
@@ -1367,6 +1554,12 @@ pub struct StoredCollection {
     /// See VectorSet.last_id.
     #[prost(uint32, tag = "8")]
     pub last_vector_id: u32,
+    /// See PutRecords.last_subscription_id.
+    #[prost(uint64, tag = "9")]
+    pub last_subscription_id: u64,
+    /// As digest, of its events.
+    #[prost(bytes = "bytes", tag = "10")]
+    pub events_digest: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -1395,6 +1588,9 @@ pub struct StoredVector {
     /// Size of its embeddings beyond one for each image.
     #[prost(uint64, tag = "5")]
     pub region_bytes: u64,
+    /// The vector that it is a projection of; 0: none.
+    #[prost(uint32, tag = "6")]
+    pub source_id: u32,
 }
 impl ::prost::Name for StoredVector {
     const NAME: &'static str = "StoredVector";
@@ -1721,7 +1917,7 @@ impl ::prost::Name for StoredPosting {
 /// A snapshot is a sequence of these items, each preceded by its length as a varint.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotItem {
-    #[prost(oneof = "snapshot_item::Item", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "snapshot_item::Item", tags = "1, 2, 3, 4, 5, 6")]
     pub item: ::core::option::Option<snapshot_item::Item>,
 }
 /// Nested message and enum types in `SnapshotItem`.
@@ -1740,6 +1936,8 @@ pub mod snapshot_item {
         /// Removals from slots that are leaving the group. Before the end.
         #[prost(message, tag = "5")]
         Removal(super::SnapshotRemoval),
+        #[prost(message, tag = "6")]
+        Event(super::SnapshotEvent),
     }
 }
 impl ::prost::Name for SnapshotItem {
@@ -1793,6 +1991,23 @@ impl ::prost::Name for SnapshotRemoval {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SnapshotRemoval".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SnapshotEvent {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "2")]
+    pub event: ::core::option::Option<StoredEvent>,
+}
+impl ::prost::Name for SnapshotEvent {
+    const NAME: &'static str = "SnapshotEvent";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SnapshotEvent".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SnapshotEvent".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1913,7 +2128,7 @@ pub struct ImageCommand {
     /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "100")]
     pub request_scope: u64,
-    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "image_command::Command", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub command: ::core::option::Option<image_command::Command>,
 }
 /// Nested message and enum types in `ImageCommand`.
@@ -1934,6 +2149,10 @@ pub mod image_command {
         Purge(super::PurgeRecords),
         #[prost(message, tag = "9")]
         Forget(super::ForgetOutcomes),
+        #[prost(message, tag = "10")]
+        ForgetEvents(super::ForgetEvents),
+        #[prost(message, tag = "11")]
+        AdoptEvents(super::AdoptEvents),
     }
 }
 impl ::prost::Name for ImageCommand {
@@ -1985,6 +2204,13 @@ pub struct PutRecords {
     /// For expected_etag, an image is absent if this attribute has a time that is not after put_micros. May be empty.
     #[prost(string, tag = "5")]
     pub expiry_attribute: ::prost::alloc::string::String,
+    /// The records were compared with the collection's subscriptions up to this id. The put is refused if the group knows of a
+    /// later one. Absent: it makes no events.
+    #[prost(uint64, optional, tag = "6")]
+    pub last_subscription_id: ::core::option::Option<u64>,
+    /// The group, as the origin of the events.
+    #[prost(uint32, tag = "7")]
+    pub group_id: u32,
 }
 impl ::prost::Name for PutRecords {
     const NAME: &'static str = "PutRecords";
@@ -2032,6 +2258,9 @@ pub struct PutRecord {
     /// Only changes the marks of the stored image.
     #[prost(message, optional, tag = "11")]
     pub mark: ::core::option::Option<MarkChange>,
+    /// Each becomes an event if the record creates or replaces an image.
+    #[prost(message, repeated, tag = "12")]
+    pub matches: ::prost::alloc::vec::Vec<SubscriptionMatch>,
 }
 impl ::prost::Name for PutRecord {
     const NAME: &'static str = "PutRecord";
@@ -2173,6 +2402,28 @@ impl ::prost::Name for ForgetOutcomes {
         "/omma.internal.v1.ForgetOutcomes".into()
     }
 }
+/// Takes over events from a group that has no slots any more. Known ones have no second effect.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AdoptEvents {
+    /// See ImportRecords.
+    #[prost(message, optional, tag = "1")]
+    pub vectors: ::core::option::Option<VectorSet>,
+    #[prost(enumeration = "super::super::v1::Quantization", tag = "2")]
+    pub quantization: i32,
+    /// Up to 4096, in the order of their places.
+    #[prost(message, repeated, tag = "3")]
+    pub events: ::prost::alloc::vec::Vec<StoredEvent>,
+}
+impl ::prost::Name for AdoptEvents {
+    const NAME: &'static str = "AdoptEvents";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.AdoptEvents".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.AdoptEvents".into()
+    }
+}
 /// Result of a command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageOutcome {
@@ -2267,7 +2518,7 @@ pub enum ImageRefusal {
     SlotsMoved = 5,
     /// The step or batch is not the next one of the move.
     OutOfStep = 6,
-    /// The collection has a vector that the proposer did not know.
+    /// The collection has a vector or a subscription that the proposer did not know.
     StaleVectors = 7,
 }
 impl ImageRefusal {
@@ -4436,6 +4687,75 @@ impl ::prost::Name for PurgeSlotsResponse {
         "/omma.internal.v1.PurgeSlotsResponse".into()
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportEventsRequest {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    /// The collection and the place of the last event of the previous response; 0 at first.
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "3")]
+    pub after: ::core::option::Option<EventPlace>,
+}
+impl ::prost::Name for ExportEventsRequest {
+    const NAME: &'static str = "ExportEventsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ExportEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ExportEventsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportEventsResponse {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    /// Absent if there are no more.
+    #[prost(message, optional, tag = "2")]
+    pub batch: ::core::option::Option<AdoptEvents>,
+}
+impl ::prost::Name for ExportEventsResponse {
+    const NAME: &'static str = "ExportEventsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ExportEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ExportEventsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportEventsRequest {
+    #[prost(uint32, tag = "1")]
+    pub group_id: u32,
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
+    #[prost(message, optional, tag = "3")]
+    pub batch: ::core::option::Option<AdoptEvents>,
+}
+impl ::prost::Name for ImportEventsRequest {
+    const NAME: &'static str = "ImportEventsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ImportEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ImportEventsRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportEventsResponse {}
+impl ::prost::Name for ImportEventsResponse {
+    const NAME: &'static str = "ImportEventsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ImportEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ImportEventsResponse".into()
+    }
+}
 /// Free disk space of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -4728,6 +5048,60 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Reads the next events of a group that has no slots any more.
+        pub async fn export_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.PlacementService/ExportEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.PlacementService", "ExportEvents"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets another group take them over.
+        pub async fn import_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.PlacementService/ImportEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.PlacementService", "ImportEvents"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4792,6 +5166,22 @@ pub mod placement_service_server {
             request: tonic::Request<super::PurgeSlotsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::PurgeSlotsResponse>,
+            tonic::Status,
+        >;
+        /// Reads the next events of a group that has no slots any more.
+        async fn export_events(
+            &self,
+            request: tonic::Request<super::ExportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportEventsResponse>,
+            tonic::Status,
+        >;
+        /// Lets another group take them over.
+        async fn import_events(
+            &self,
+            request: tonic::Request<super::ImportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportEventsResponse>,
             tonic::Status,
         >;
     }
@@ -5143,6 +5533,98 @@ pub mod placement_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/omma.internal.v1.PlacementService/ExportEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportEventsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ExportEventsRequest>
+                    for ExportEventsSvc<T> {
+                        type Response = super::ExportEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::export_events(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.PlacementService/ImportEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportEventsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ImportEventsRequest>
+                    for ImportEventsSvc<T> {
+                        type Response = super::ImportEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::import_events(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -5181,6 +5663,139 @@ pub mod placement_service_server {
     pub const SERVICE_NAME: &str = "omma.internal.v1.PlacementService";
     impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProjectEmbeddingRequest {
+    #[prost(message, optional, tag = "1")]
+    pub projection: ::core::option::Option<super::super::v1::Projection>,
+    /// Packed little-endian f32.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub embedding: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for ProjectEmbeddingRequest {
+    const NAME: &'static str = "ProjectEmbeddingRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ProjectEmbeddingRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ProjectEmbeddingRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProjectEmbeddingResponse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub embedding: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for ProjectEmbeddingResponse {
+    const NAME: &'static str = "ProjectEmbeddingResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ProjectEmbeddingResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ProjectEmbeddingResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadProjectionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub projection: ::core::option::Option<super::super::v1::Projection>,
+}
+impl ::prost::Name for ReadProjectionRequest {
+    const NAME: &'static str = "ReadProjectionRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ReadProjectionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ReadProjectionRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadProjectionResponse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub numbers: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for ReadProjectionResponse {
+    const NAME: &'static str = "ReadProjectionResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ReadProjectionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ReadProjectionResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AnnounceSubscriptionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    #[prost(uint64, tag = "2")]
+    pub subscription_id: u64,
+}
+impl ::prost::Name for AnnounceSubscriptionRequest {
+    const NAME: &'static str = "AnnounceSubscriptionRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.AnnounceSubscriptionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.AnnounceSubscriptionRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AnnounceSubscriptionResponse {}
+impl ::prost::Name for AnnounceSubscriptionResponse {
+    const NAME: &'static str = "AnnounceSubscriptionResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.AnnounceSubscriptionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.AnnounceSubscriptionResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListGroupEventsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    #[prost(message, optional, tag = "2")]
+    pub after: ::core::option::Option<EventCursor>,
+    /// Most events of each origin.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    #[prost(fixed64, tag = "4")]
+    pub client: u64,
+}
+impl ::prost::Name for ListGroupEventsRequest {
+    const NAME: &'static str = "ListGroupEventsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ListGroupEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ListGroupEventsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListGroupEventsResponse {
+    /// With the heads of their logs, in the order of their places.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<StoredEvent>,
+    /// The group's later events will have greater keys.
+    #[prost(uint64, tag = "2")]
+    pub last_key: u64,
+}
+impl ::prost::Name for ListGroupEventsResponse {
+    const NAME: &'static str = "ListGroupEventsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.ListGroupEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.ListGroupEventsResponse".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6873,6 +7488,117 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Passes an embedding through a projection, whose numbers are a file like those of models. Any node can answer.
+        pub async fn project_embedding(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProjectEmbeddingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProjectEmbeddingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/ProjectEmbedding",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "ProjectEmbedding"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the numbers of a projection. Any node can answer.
+        pub async fn read_projection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadProjectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadProjectionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/ReadProjection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "ReadProjection"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// From now on, the group accepts only puts that were compared with a new subscription.
+        pub async fn announce_subscription(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AnnounceSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AnnounceSubscriptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/AnnounceSubscription",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "omma.internal.v1.ShardService",
+                        "AnnounceSubscription",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the next events of a subscription that one group has.
+        pub async fn list_group_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListGroupEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListGroupEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/ListGroupEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "ListGroupEvents"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7037,6 +7763,38 @@ pub mod shard_service_server {
             request: tonic::Request<super::PrepareModelRequest>,
         ) -> std::result::Result<
             tonic::Response<super::PrepareModelResponse>,
+            tonic::Status,
+        >;
+        /// Passes an embedding through a projection, whose numbers are a file like those of models. Any node can answer.
+        async fn project_embedding(
+            &self,
+            request: tonic::Request<super::ProjectEmbeddingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ProjectEmbeddingResponse>,
+            tonic::Status,
+        >;
+        /// Returns the numbers of a projection. Any node can answer.
+        async fn read_projection(
+            &self,
+            request: tonic::Request<super::ReadProjectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadProjectionResponse>,
+            tonic::Status,
+        >;
+        /// From now on, the group accepts only puts that were compared with a new subscription.
+        async fn announce_subscription(
+            &self,
+            request: tonic::Request<super::AnnounceSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AnnounceSubscriptionResponse>,
+            tonic::Status,
+        >;
+        /// Returns the next events of a subscription that one group has.
+        async fn list_group_events(
+            &self,
+            request: tonic::Request<super::ListGroupEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListGroupEventsResponse>,
             tonic::Status,
         >;
     }
@@ -7959,6 +8717,189 @@ pub mod shard_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PrepareModelSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/ProjectEmbedding" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProjectEmbeddingSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::ProjectEmbeddingRequest>
+                    for ProjectEmbeddingSvc<T> {
+                        type Response = super::ProjectEmbeddingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProjectEmbeddingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::project_embedding(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProjectEmbeddingSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/ReadProjection" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadProjectionSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::ReadProjectionRequest>
+                    for ReadProjectionSvc<T> {
+                        type Response = super::ReadProjectionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadProjectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::read_projection(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadProjectionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/AnnounceSubscription" => {
+                    #[allow(non_camel_case_types)]
+                    struct AnnounceSubscriptionSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::AnnounceSubscriptionRequest>
+                    for AnnounceSubscriptionSvc<T> {
+                        type Response = super::AnnounceSubscriptionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AnnounceSubscriptionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::announce_subscription(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AnnounceSubscriptionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/ListGroupEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListGroupEventsSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::ListGroupEventsRequest>
+                    for ListGroupEventsSvc<T> {
+                        type Response = super::ListGroupEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListGroupEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::list_group_events(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListGroupEventsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

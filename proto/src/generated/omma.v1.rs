@@ -20,6 +20,8 @@ impl ::prost::Name for Embedding {
 /// A rectangle in an upright picture, in fractions of its width and height: 0 to 1, from its top left corner.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct BoundingBox {
     #[prost(float, tag = "1")]
@@ -2465,6 +2467,1165 @@ pub mod duplicate_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Selects images by their attributes. At most 8 levels deep, with 64 conditions and 64 KiB in total.
+///
+/// Values are compared by type. Strings, bools and timestamps only compare with values of the same type. Integers and
+/// floats compare with each other by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal
+/// 9007199254740992.0. A list of strings equals each string that it contains. If an attribute is missing, or has a type
+/// that does not compare with the value, no comparison holds, and so its negation holds.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Filter {
+    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    pub condition: ::core::option::Option<filter::Condition>,
+}
+/// Nested message and enum types in `Filter`.
+pub mod filter {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Condition {
+        #[prost(message, tag = "1")]
+        Equals(super::EqualsCondition),
+        #[prost(message, tag = "2")]
+        IsIn(super::InCondition),
+        #[prost(message, tag = "3")]
+        Range(super::RangeCondition),
+        #[prost(message, tag = "4")]
+        Exists(super::ExistsCondition),
+        /// All filters hold.
+        #[prost(message, tag = "5")]
+        AllOf(super::FilterList),
+        /// At least one of the filters holds.
+        #[prost(message, tag = "6")]
+        AnyOf(super::FilterList),
+        /// The filter does not hold.
+        #[prost(message, tag = "7")]
+        Negation(::prost::alloc::boxed::Box<super::Filter>),
+        /// A whole filter as text, such as "colour = 'red' and price < 10"; not a part of another one. It has =, !=, <, <=, >,
+        /// >=, between, in (…), exists(…), within … km of (…), and, or, not and parentheses. An empty text is no filter.
+        #[prost(string, tag = "8")]
+        Text(::prost::alloc::string::String),
+        #[prost(message, tag = "9")]
+        Within(super::WithinCondition),
+    }
+}
+impl ::prost::Name for Filter {
+    const NAME: &'static str = "Filter";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Filter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Filter".into()
+    }
+}
+/// 1 to 64 filters.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FilterList {
+    #[prost(message, repeated, tag = "1")]
+    pub filters: ::prost::alloc::vec::Vec<Filter>,
+}
+impl ::prost::Name for FilterList {
+    const NAME: &'static str = "FilterList";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FilterList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FilterList".into()
+    }
+}
+/// The attribute has this value, or is a list of strings that contains it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EqualsCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Any type except a list of strings.
+    #[prost(message, optional, tag = "2")]
+    pub value: ::core::option::Option<AttributeValue>,
+}
+impl ::prost::Name for EqualsCondition {
+    const NAME: &'static str = "EqualsCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EqualsCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EqualsCondition".into()
+    }
+}
+/// The attribute equals one of the values.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// 1 to 256 values of any type except lists of strings.
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
+}
+impl ::prost::Name for InCondition {
+    const NAME: &'static str = "InCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.InCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.InCondition".into()
+    }
+}
+/// The attribute is a number or a timestamp within the bounds. One bound may be absent.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RangeCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// An integer, a float or a timestamp.
+    #[prost(oneof = "range_condition::Lower", tags = "2, 3")]
+    pub lower: ::core::option::Option<range_condition::Lower>,
+    /// Must compare with the lower bound.
+    #[prost(oneof = "range_condition::Upper", tags = "4, 5")]
+    pub upper: ::core::option::Option<range_condition::Upper>,
+}
+/// Nested message and enum types in `RangeCondition`.
+pub mod range_condition {
+    /// An integer, a float or a timestamp.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Lower {
+        #[prost(message, tag = "2")]
+        GreaterThan(super::AttributeValue),
+        #[prost(message, tag = "3")]
+        AtLeast(super::AttributeValue),
+    }
+    /// Must compare with the lower bound.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Upper {
+        #[prost(message, tag = "4")]
+        LessThan(super::AttributeValue),
+        #[prost(message, tag = "5")]
+        AtMost(super::AttributeValue),
+    }
+}
+impl ::prost::Name for RangeCondition {
+    const NAME: &'static str = "RangeCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RangeCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RangeCondition".into()
+    }
+}
+/// The image has the attribute, with any type.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExistsCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ExistsCondition {
+    const NAME: &'static str = "ExistsCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ExistsCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ExistsCondition".into()
+    }
+}
+/// A place is at most a distance away from a point, along the surface of the earth. A place consists of two attributes with
+/// numbers of degrees: "place.latitude" and "place.longitude", if it is called "place".
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WithinCondition {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// -90 to 90; north is positive.
+    #[prost(double, tag = "2")]
+    pub latitude: f64,
+    /// -180 to 180; east is positive.
+    #[prost(double, tag = "3")]
+    pub longitude: f64,
+    /// Not negative.
+    #[prost(double, tag = "4")]
+    pub meters: f64,
+}
+impl ::prost::Name for WithinCondition {
+    const NAME: &'static str = "WithinCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.WithinCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.WithinCondition".into()
+    }
+}
+/// A stored query.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Subscription {
+    /// As the name of a collection. Unique within its collection.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The words or the id that it looks for; both are empty for a picture or an embedding.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub image_id: ::prost::alloc::string::String,
+    /// Name of the vector that is compared.
+    #[prost(string, tag = "4")]
+    pub vector: ::prost::alloc::string::String,
+    /// Images with this score or a higher one match.
+    #[prost(float, tag = "5")]
+    pub min_score: f32,
+    /// As it was given. Absent: all images.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Events are kept for this long, and deleted soon after.
+    #[prost(message, optional, tag = "7")]
+    #[serde(with = "crate::json::Seconds")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: ::core::option::Option<::prost_types::Duration>,
+    #[prost(message, optional, tag = "8")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+}
+impl ::prost::Name for Subscription {
+    const NAME: &'static str = "Subscription";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Subscription".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Subscription".into()
+    }
+}
+/// An image that has matched a subscription. It may have been changed or deleted since.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Event {
+    /// The image's id.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// See Hit.score and Hit.box.
+    #[prost(float, tag = "2")]
+    pub score: f32,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// When it was stored, by the clock of a server.
+    #[prost(message, optional, tag = "4")]
+    #[serde(with = "crate::json::Time")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: ::core::option::Option<::prost_types::Timestamp>,
+    /// For reading on after this event.
+    #[prost(string, tag = "5")]
+    pub cursor: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Event {
+    const NAME: &'static str = "Event";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Event".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Event".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateSubscriptionRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See Subscription.name. A collection has up to 1000, and all of a cluster take up to 8 MiB.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// What to look for: exactly one of these four. See Query. Colours among the words are a condition.
+    #[prost(bytes = "bytes", tag = "3")]
+    #[serde(with = "crate::json::Base64")]
+    pub picture: ::prost::bytes::Bytes,
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub image_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "6")]
+    pub embedding: ::core::option::Option<Embedding>,
+    /// See Query.box.
+    #[prost(message, optional, tag = "7")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// The named vector to compare; not one in the background. Empty: as for a search.
+    #[prost(string, tag = "8")]
+    pub vector: ::prost::alloc::string::String,
+    /// Up to 4 KiB.
+    #[prost(message, optional, tag = "9")]
+    pub filter: ::core::option::Option<Filter>,
+    /// See Query.min_score and Query.min_relevance. Without both, the least relevance is 0.5: images that really match.
+    #[prost(float, optional, tag = "10")]
+    pub min_score: ::core::option::Option<f32>,
+    #[prost(float, optional, tag = "11")]
+    pub min_relevance: ::core::option::Option<f32>,
+    /// 1 second to 90 days. Absent: 7 days.
+    #[prost(message, optional, tag = "12")]
+    #[serde(with = "crate::json::Seconds")]
+    pub retention: ::core::option::Option<::prost_types::Duration>,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "13")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CreateSubscriptionRequest {
+    const NAME: &'static str = "CreateSubscriptionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CreateSubscriptionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CreateSubscriptionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateSubscriptionResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub subscription: ::core::option::Option<Subscription>,
+}
+impl ::prost::Name for CreateSubscriptionResponse {
+    const NAME: &'static str = "CreateSubscriptionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CreateSubscriptionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CreateSubscriptionResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSubscriptionsRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListSubscriptionsRequest {
+    const NAME: &'static str = "ListSubscriptionsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListSubscriptionsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListSubscriptionsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSubscriptionsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
+}
+impl ::prost::Name for ListSubscriptionsResponse {
+    const NAME: &'static str = "ListSubscriptionsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListSubscriptionsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListSubscriptionsResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSubscriptionRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeleteSubscriptionRequest {
+    const NAME: &'static str = "DeleteSubscriptionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteSubscriptionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteSubscriptionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteSubscriptionResponse {}
+impl ::prost::Name for DeleteSubscriptionResponse {
+    const NAME: &'static str = "DeleteSubscriptionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteSubscriptionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteSubscriptionResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListEventsRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Its name.
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    /// From an earlier answer or event of this subscription. Empty: from the oldest event that is kept.
+    #[prost(string, tag = "3")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Without a cursor: leave out the events until now.
+    #[prost(bool, tag = "4")]
+    pub only_new: bool,
+    /// 1 to 1000; 0 means 100.
+    #[prost(int32, tag = "5")]
+    pub page_size: i32,
+    /// If there is no event, wait so long for one: up to 20 seconds.
+    #[prost(message, optional, tag = "6")]
+    #[serde(with = "crate::json::Seconds")]
+    pub wait: ::core::option::Option<::prost_types::Duration>,
+}
+impl ::prost::Name for ListEventsRequest {
+    const NAME: &'static str = "ListEventsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListEventsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListEventsResponse {
+    /// Nearly in the order of their times. Empty if there are no more for now.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    /// For reading on after them.
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    /// Some events after the request's cursor are not kept any more.
+    #[prost(bool, tag = "3")]
+    pub missed: bool,
+}
+impl ::prost::Name for ListEventsResponse {
+    const NAME: &'static str = "ListEventsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListEventsResponse".into()
+    }
+}
+/// See ListEventsRequest.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowEventsRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub subscription: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub cursor: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub only_new: bool,
+}
+impl ::prost::Name for FollowEventsRequest {
+    const NAME: &'static str = "FollowEventsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FollowEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FollowEventsRequest".into()
+    }
+}
+/// See ListEventsResponse.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FollowEventsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub missed: bool,
+}
+impl ::prost::Name for FollowEventsResponse {
+    const NAME: &'static str = "FollowEventsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FollowEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FollowEventsResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod subscription_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Stored queries, and the images that have matched them when they were stored.
+    #[derive(Debug, Clone)]
+    pub struct SubscriptionServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl SubscriptionServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> SubscriptionServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> SubscriptionServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            SubscriptionServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Creates a subscription. After it returns, each put that creates or replaces a matching image makes exactly one event.
+        /// Amendments and restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+        pub async fn create_subscription(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateSubscriptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/CreateSubscription",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.SubscriptionService", "CreateSubscription"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the subscriptions of a collection, the oldest first.
+        pub async fn list_subscriptions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSubscriptionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSubscriptionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/ListSubscriptions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.SubscriptionService", "ListSubscriptions"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a subscription and its events.
+        pub async fn delete_subscription(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteSubscriptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/DeleteSubscription",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.SubscriptionService", "DeleteSubscription"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the next events after a cursor. Those of all acknowledged writes are there.
+        pub async fn list_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/ListEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "ListEvents"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15
+        /// seconds. If the stream ends, call again with the last cursor.
+        pub async fn follow_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FollowEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::FollowEventsResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SubscriptionService/FollowEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SubscriptionService", "FollowEvents"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod subscription_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionServiceServer.
+    #[async_trait]
+    pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
+        /// Creates a subscription. After it returns, each put that creates or replaces a matching image makes exactly one event.
+        /// Amendments and restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+        async fn create_subscription(
+            &self,
+            request: tonic::Request<super::CreateSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateSubscriptionResponse>,
+            tonic::Status,
+        >;
+        /// Lists the subscriptions of a collection, the oldest first.
+        async fn list_subscriptions(
+            &self,
+            request: tonic::Request<super::ListSubscriptionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSubscriptionsResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a subscription and its events.
+        async fn delete_subscription(
+            &self,
+            request: tonic::Request<super::DeleteSubscriptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteSubscriptionResponse>,
+            tonic::Status,
+        >;
+        /// Returns the next events after a cursor. Those of all acknowledged writes are there.
+        async fn list_events(
+            &self,
+            request: tonic::Request<super::ListEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventsResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the FollowEvents method.
+        type FollowEventsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::FollowEventsResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Sends the events after a cursor, and then each new one. The first message comes at once, and one at least every 15
+        /// seconds. If the stream ends, call again with the last cursor.
+        async fn follow_events(
+            &self,
+            request: tonic::Request<super::FollowEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::FollowEventsStream>,
+            tonic::Status,
+        >;
+    }
+    /// Stored queries, and the images that have matched them when they were stored.
+    #[derive(Debug)]
+    pub struct SubscriptionServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> SubscriptionServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for SubscriptionServiceServer<T>
+    where
+        T: SubscriptionService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.SubscriptionService/CreateSubscription" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
+                    impl<
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::CreateSubscriptionRequest>
+                    for CreateSubscriptionSvc<T> {
+                        type Response = super::CreateSubscriptionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateSubscriptionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SubscriptionService>::create_subscription(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateSubscriptionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SubscriptionService/ListSubscriptions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSubscriptionsSvc<T: SubscriptionService>(pub Arc<T>);
+                    impl<
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::ListSubscriptionsRequest>
+                    for ListSubscriptionsSvc<T> {
+                        type Response = super::ListSubscriptionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSubscriptionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SubscriptionService>::list_subscriptions(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSubscriptionsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SubscriptionService/DeleteSubscription" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteSubscriptionSvc<T: SubscriptionService>(pub Arc<T>);
+                    impl<
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::DeleteSubscriptionRequest>
+                    for DeleteSubscriptionSvc<T> {
+                        type Response = super::DeleteSubscriptionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteSubscriptionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SubscriptionService>::delete_subscription(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteSubscriptionSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SubscriptionService/ListEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListEventsSvc<T: SubscriptionService>(pub Arc<T>);
+                    impl<
+                        T: SubscriptionService,
+                    > tonic::server::UnaryService<super::ListEventsRequest>
+                    for ListEventsSvc<T> {
+                        type Response = super::ListEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SubscriptionService>::list_events(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SubscriptionService/FollowEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct FollowEventsSvc<T: SubscriptionService>(pub Arc<T>);
+                    impl<
+                        T: SubscriptionService,
+                    > tonic::server::ServerStreamingService<super::FollowEventsRequest>
+                    for FollowEventsSvc<T> {
+                        type Response = super::FollowEventsResponse;
+                        type ResponseStream = T::FollowEventsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FollowEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SubscriptionService>::follow_events(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FollowEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for SubscriptionServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.SubscriptionService";
+    impl<T> tonic::server::NamedService for SubscriptionServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A named set of images.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
@@ -2539,7 +3700,7 @@ impl ::prost::Name for Collection {
 /// One of the embeddings that a collection keeps of each image, with an index of its own.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NamedVector {
     /// As the name of a collection.
     #[prost(string, tag = "1")]
@@ -2551,7 +3712,7 @@ pub struct NamedVector {
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// Name of the model that computes it. Empty: callers supply the embeddings.
+    /// Name of the model that computes it. Empty: callers supply the embeddings, unless it has a projection.
     #[prost(string, tag = "4")]
     pub model: ::prost::alloc::string::String,
     #[prost(enumeration = "VectorState", tag = "5")]
@@ -2568,6 +3729,10 @@ pub struct NamedVector {
     /// compare these, and the best one counts. It cannot be named in a query or be the default, and is dropped with that vector.
     #[prost(bool, tag = "8")]
     pub regions: bool,
+    /// Its embeddings are derived from those of another vector. Without its numbers.
+    #[prost(message, optional, tag = "9")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projection: ::core::option::Option<Projection>,
 }
 impl ::prost::Name for NamedVector {
     const NAME: &'static str = "NamedVector";
@@ -2579,11 +3744,49 @@ impl ::prost::Name for NamedVector {
         "/omma.v1.NamedVector".into()
     }
 }
+/// A linear map of embeddings: each one less a centre, times a matrix, and scaled to unit length.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Projection {
+    /// Name of the vector whose embeddings it takes, of at most 2048 dimensions. That is ready, and no projection.
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    /// Packed little-endian floats: the centre, then a row for each dimension of the result. There are at most as many rows
+    /// as the source has dimensions.
+    #[prost(bytes = "bytes", tag = "2")]
+    #[serde(with = "crate::json::Base64")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub numbers: ::prost::bytes::Bytes,
+    /// The usual score of unrelated images, and the lowest one of images that match. If they are equal, hits have no relevance.
+    #[prost(float, tag = "3")]
+    pub unrelated_score: f32,
+    #[prost(float, tag = "4")]
+    pub alike_score: f32,
+    /// BLAKE3-256 of the numbers, and their size. Set by the cluster.
+    #[prost(bytes = "vec", tag = "5")]
+    #[serde(with = "crate::json::Hex")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "6")]
+    pub size_bytes: u64,
+}
+impl ::prost::Name for Projection {
+    const NAME: &'static str = "Projection";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Projection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Projection".into()
+    }
+}
 /// A named vector to add.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NewVector {
     /// See NamedVector.name. Empty: that of its model, for regions followed by "-regions"; without a model, "default".
     #[prost(string, tag = "1")]
@@ -2603,6 +3806,10 @@ pub struct NewVector {
     /// See NamedVector.regions. The collection must have a vector of the model. Without a model: that of its default vector.
     #[prost(bool, tag = "5")]
     pub regions: bool,
+    /// See NamedVector.projection. With its numbers. It needs a name, and excludes the other fields.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projection: ::core::option::Option<Projection>,
 }
 impl ::prost::Name for NewVector {
     const NAME: &'static str = "NewVector";
@@ -2872,7 +4079,7 @@ impl ::prost::Name for UpdateCollectionResponse {
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AddVectorRequest {
     /// The collection's own name.
     #[prost(string, tag = "1")]
@@ -2957,6 +4164,181 @@ impl ::prost::Name for DropVectorResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.DropVectorResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LearnVectorRequest {
+    /// The collection's own name.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The label of each image, by its id: up to 50,000 of at most 256 bytes. Either this or label_attribute.
+    #[prost(btree_map = "string, string", tag = "2")]
+    #[serde(deserialize_with = "crate::json::labels")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The attribute that has the labels, as strings, integers or bools.
+    #[prost(string, tag = "3")]
+    pub label_attribute: ::prost::alloc::string::String,
+    /// The vector to learn from. Empty: the default vector, or the source of that.
+    #[prost(string, tag = "4")]
+    pub source: ::prost::alloc::string::String,
+    /// Name of the new vector. Empty: "learned", with a number if that name is taken.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    /// The collection will never have images of other classes than the labels name. A projection may then be worse for these.
+    #[prost(bool, tag = "6")]
+    pub all_classes: bool,
+    /// Only try the methods, and add nothing.
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "8")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for LearnVectorRequest {
+    const NAME: &'static str = "LearnVectorRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.LearnVectorRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.LearnVectorRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LearnVectorResponse {
+    /// The first one is that of the source as it is.
+    #[prost(message, repeated, tag = "1")]
+    pub trials: ::prost::alloc::vec::Vec<Trial>,
+    /// The best method, or NONE if none is better than the source.
+    #[prost(enumeration = "LearningMethod", tag = "2")]
+    #[serde(with = "crate::json::Named::<LearningMethod>")]
+    pub method: i32,
+    /// Name of the vector that was learned from.
+    #[prost(string, tag = "3")]
+    pub source: ::prost::alloc::string::String,
+    /// Name of the vector that was added; empty if none was.
+    #[prost(string, tag = "4")]
+    pub vector: ::prost::alloc::string::String,
+    /// The job that fills it.
+    #[prost(uint64, tag = "5")]
+    pub job_id: u64,
+    /// What it has learned from: at most 20,000 images.
+    #[prost(uint32, tag = "6")]
+    pub image_count: u32,
+    #[prost(uint32, tag = "7")]
+    pub class_count: u32,
+    /// Labels that were left out: of images that do not exist or lack the source, and of classes with one image.
+    #[prost(uint32, tag = "8")]
+    pub unknown_count: u32,
+    #[prost(uint32, tag = "9")]
+    pub single_count: u32,
+    /// Up to 10 of the former.
+    #[prost(string, repeated, tag = "10")]
+    pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for LearnVectorResponse {
+    const NAME: &'static str = "LearnVectorResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.LearnVectorResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.LearnVectorResponse".into()
+    }
+}
+/// How well a method did on what it had not learned from.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Trial {
+    #[prost(enumeration = "LearningMethod", tag = "1")]
+    #[serde(with = "crate::json::Named::<LearningMethod>")]
+    pub method: i32,
+    /// On other images of the classes that it has learned from. Absent if there are too few.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_classes: ::core::option::Option<Quality>,
+    /// On classes that it has never seen. Absent if there are too few.
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_classes: ::core::option::Option<Quality>,
+}
+impl ::prost::Name for Trial {
+    const NAME: &'static str = "Trial";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Trial".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Trial".into()
+    }
+}
+/// How well searches by an image find the others of its class: 0 to 1.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Quality {
+    /// The share of searches whose first hit is right.
+    #[prost(float, tag = "1")]
+    pub precision: f32,
+    #[prost(float, tag = "2")]
+    pub mean_average_precision: f32,
+}
+impl ::prost::Name for Quality {
+    const NAME: &'static str = "Quality";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Quality".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Quality".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetProjectionRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The vector's name.
+    #[prost(string, tag = "2")]
+    pub vector: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GetProjectionRequest {
+    const NAME: &'static str = "GetProjectionRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetProjectionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetProjectionRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetProjectionResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub projection: ::core::option::Option<Projection>,
+}
+impl ::prost::Name for GetProjectionResponse {
+    const NAME: &'static str = "GetProjectionResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetProjectionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetProjectionResponse".into()
     }
 }
 /// Another name of a collection.
@@ -3198,6 +4580,44 @@ impl Quantization {
             "QUANTIZATION_UNSPECIFIED" => Some(Self::Unspecified),
             "QUANTIZATION_I16" => Some(Self::I16),
             "QUANTIZATION_I8" => Some(Self::I8),
+            _ => None,
+        }
+    }
+}
+/// How a projection is fitted.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LearningMethod {
+    Unspecified = 0,
+    /// The embeddings as they are.
+    None = 1,
+    /// Shrinks the directions in which images of the same class differ.
+    Whitening = 2,
+    /// Linear discriminant analysis: then keeps only the directions in which the classes differ.
+    Lda = 3,
+}
+impl LearningMethod {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "LEARNING_METHOD_UNSPECIFIED",
+            Self::None => "LEARNING_METHOD_NONE",
+            Self::Whitening => "LEARNING_METHOD_WHITENING",
+            Self::Lda => "LEARNING_METHOD_LDA",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LEARNING_METHOD_UNSPECIFIED" => Some(Self::Unspecified),
+            "LEARNING_METHOD_NONE" => Some(Self::None),
+            "LEARNING_METHOD_WHITENING" => Some(Self::Whitening),
+            "LEARNING_METHOD_LDA" => Some(Self::Lda),
             _ => None,
         }
     }
@@ -3455,7 +4875,8 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Drops a named vector. Its embeddings are deleted within seconds, and its model if no other vector uses that.
-        /// VECTOR_IN_USE if it is the default and no other vector of a model is ready to take its place.
+        /// VECTOR_IN_USE if a projection or a subscription needs it, or if it is the default and no other vector of a model is
+        /// ready to take its place.
         pub async fn drop_vector(
             &mut self,
             request: impl tonic::IntoRequest<super::DropVectorRequest>,
@@ -3478,6 +4899,57 @@ pub mod collection_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "DropVector"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
+        /// has held back. If it is better, it is added as by AddVector. This takes up to a minute.
+        pub async fn learn_vector(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LearnVectorRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LearnVectorResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.CollectionService/LearnVector",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.CollectionService", "LearnVector"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the projection of a named vector, with its numbers.
+        pub async fn get_projection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetProjectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetProjectionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.CollectionService/GetProjection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.CollectionService", "GetProjection"));
             self.inner.unary(req, path, codec).await
         }
         /// Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the
@@ -3650,12 +5122,30 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Drops a named vector. Its embeddings are deleted within seconds, and its model if no other vector uses that.
-        /// VECTOR_IN_USE if it is the default and no other vector of a model is ready to take its place.
+        /// VECTOR_IN_USE if a projection or a subscription needs it, or if it is the default and no other vector of a model is
+        /// ready to take its place.
         async fn drop_vector(
             &self,
             request: tonic::Request<super::DropVectorRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DropVectorResponse>,
+            tonic::Status,
+        >;
+        /// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
+        /// has held back. If it is better, it is added as by AddVector. This takes up to a minute.
+        async fn learn_vector(
+            &self,
+            request: tonic::Request<super::LearnVectorRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LearnVectorResponse>,
+            tonic::Status,
+        >;
+        /// Returns the projection of a named vector, with its numbers.
+        async fn get_projection(
+            &self,
+            request: tonic::Request<super::GetProjectionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetProjectionResponse>,
             tonic::Status,
         >;
         /// Creates an alias, or switches it to another collection in one step. Every call accepts an alias in place of the
@@ -4075,6 +5565,98 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DropVectorSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.CollectionService/LearnVector" => {
+                    #[allow(non_camel_case_types)]
+                    struct LearnVectorSvc<T: CollectionService>(pub Arc<T>);
+                    impl<
+                        T: CollectionService,
+                    > tonic::server::UnaryService<super::LearnVectorRequest>
+                    for LearnVectorSvc<T> {
+                        type Response = super::LearnVectorResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LearnVectorRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::learn_vector(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LearnVectorSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.CollectionService/GetProjection" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetProjectionSvc<T: CollectionService>(pub Arc<T>);
+                    impl<
+                        T: CollectionService,
+                    > tonic::server::UnaryService<super::GetProjectionRequest>
+                    for GetProjectionSvc<T> {
+                        type Response = super::GetProjectionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetProjectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::get_projection(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetProjectionSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -6009,193 +7591,6 @@ pub mod cluster_service_server {
     pub const SERVICE_NAME: &str = "omma.v1.ClusterService";
     impl<T> tonic::server::NamedService for ClusterServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Selects images by their attributes. At most 8 levels deep, with 64 conditions and 64 KiB in total.
-///
-/// Values are compared by type. Strings, bools and timestamps only compare with values of the same type. Integers and
-/// floats compare with each other by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal
-/// 9007199254740992.0. A list of strings equals each string that it contains. If an attribute is missing, or has a type
-/// that does not compare with the value, no comparison holds, and so its negation holds.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Filter {
-    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
-    pub condition: ::core::option::Option<filter::Condition>,
-}
-/// Nested message and enum types in `Filter`.
-pub mod filter {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Condition {
-        #[prost(message, tag = "1")]
-        Equals(super::EqualsCondition),
-        #[prost(message, tag = "2")]
-        IsIn(super::InCondition),
-        #[prost(message, tag = "3")]
-        Range(super::RangeCondition),
-        #[prost(message, tag = "4")]
-        Exists(super::ExistsCondition),
-        /// All filters hold.
-        #[prost(message, tag = "5")]
-        AllOf(super::FilterList),
-        /// At least one of the filters holds.
-        #[prost(message, tag = "6")]
-        AnyOf(super::FilterList),
-        /// The filter does not hold.
-        #[prost(message, tag = "7")]
-        Negation(::prost::alloc::boxed::Box<super::Filter>),
-        /// A whole filter as text, such as "colour = 'red' and price < 10"; not a part of another one. It has =, !=, <, <=, >,
-        /// >=, between, in (…), exists(…), within … km of (…), and, or, not and parentheses. An empty text is no filter.
-        #[prost(string, tag = "8")]
-        Text(::prost::alloc::string::String),
-        #[prost(message, tag = "9")]
-        Within(super::WithinCondition),
-    }
-}
-impl ::prost::Name for Filter {
-    const NAME: &'static str = "Filter";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Filter".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Filter".into()
-    }
-}
-/// 1 to 64 filters.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FilterList {
-    #[prost(message, repeated, tag = "1")]
-    pub filters: ::prost::alloc::vec::Vec<Filter>,
-}
-impl ::prost::Name for FilterList {
-    const NAME: &'static str = "FilterList";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FilterList".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FilterList".into()
-    }
-}
-/// The attribute has this value, or is a list of strings that contains it.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EqualsCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Any type except a list of strings.
-    #[prost(message, optional, tag = "2")]
-    pub value: ::core::option::Option<AttributeValue>,
-}
-impl ::prost::Name for EqualsCondition {
-    const NAME: &'static str = "EqualsCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.EqualsCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.EqualsCondition".into()
-    }
-}
-/// The attribute equals one of the values.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct InCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// 1 to 256 values of any type except lists of strings.
-    #[prost(message, repeated, tag = "2")]
-    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
-}
-impl ::prost::Name for InCondition {
-    const NAME: &'static str = "InCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.InCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.InCondition".into()
-    }
-}
-/// The attribute is a number or a timestamp within the bounds. One bound may be absent.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RangeCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// An integer, a float or a timestamp.
-    #[prost(oneof = "range_condition::Lower", tags = "2, 3")]
-    pub lower: ::core::option::Option<range_condition::Lower>,
-    /// Must compare with the lower bound.
-    #[prost(oneof = "range_condition::Upper", tags = "4, 5")]
-    pub upper: ::core::option::Option<range_condition::Upper>,
-}
-/// Nested message and enum types in `RangeCondition`.
-pub mod range_condition {
-    /// An integer, a float or a timestamp.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Lower {
-        #[prost(message, tag = "2")]
-        GreaterThan(super::AttributeValue),
-        #[prost(message, tag = "3")]
-        AtLeast(super::AttributeValue),
-    }
-    /// Must compare with the lower bound.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Upper {
-        #[prost(message, tag = "4")]
-        LessThan(super::AttributeValue),
-        #[prost(message, tag = "5")]
-        AtMost(super::AttributeValue),
-    }
-}
-impl ::prost::Name for RangeCondition {
-    const NAME: &'static str = "RangeCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.RangeCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.RangeCondition".into()
-    }
-}
-/// The image has the attribute, with any type.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExistsCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ExistsCondition {
-    const NAME: &'static str = "ExistsCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ExistsCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ExistsCondition".into()
-    }
-}
-/// A place is at most a distance away from a point, along the surface of the earth. A place consists of two attributes with
-/// numbers of degrees: "place.latitude" and "place.longitude", if it is called "place".
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WithinCondition {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// -90 to 90; north is positive.
-    #[prost(double, tag = "2")]
-    pub latitude: f64,
-    /// -180 to 180; east is positive.
-    #[prost(double, tag = "3")]
-    pub longitude: f64,
-    /// Not negative.
-    #[prost(double, tag = "4")]
-    pub meters: f64,
-}
-impl ::prost::Name for WithinCondition {
-    const NAME: &'static str = "WithinCondition";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.WithinCondition".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.WithinCondition".into()
     }
 }
 /// A model that turns pictures, and perhaps words, into embeddings.
@@ -9254,6 +10649,10 @@ pub struct Query {
     /// Do not compare the regions of the images: see NamedVector.regions. Words are never compared with them.
     #[prost(bool, tag = "16")]
     pub without_regions: bool,
+    /// How much hits should differ from each other: 0 to 1. With 0.5, that counts as much as their scores (maximal marginal
+    /// relevance). They are chosen among four times as many, and are in the order of that choice. Absent: 0.
+    #[prost(float, optional, tag = "17")]
+    pub diversity: ::core::option::Option<f32>,
     #[prost(oneof = "query::Target", tags = "1, 2, 3, 7, 8")]
     pub target: ::core::option::Option<query::Target>,
 }
@@ -9422,7 +10821,7 @@ impl ::prost::Name for SearchRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchResponse {
-    /// Best first: ordered by score, then by id.
+    /// Best first: ordered by score, then by id, unless the query has a diversity.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<Hit>,
     #[prost(message, optional, tag = "2")]
@@ -9497,6 +10896,10 @@ pub struct Hit {
     #[prost(bool, tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub located: bool,
+    /// For a recommendation: the id of the liked image that it is for.
+    #[prost(string, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub because_of: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Hit {
     const NAME: &'static str = "Hit";
@@ -9632,6 +11035,82 @@ impl ::prost::Name for BatchSearchResult {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.BatchSearchResult".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Ids of images: at least one, and up to 1000 together with dislikes. None of them is a hit.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub likes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Each one steers the interest that it resembles away from it.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub dislikes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See Query.k.
+    #[prost(uint32, tag = "4")]
+    pub k: u32,
+    #[prost(message, optional, tag = "5")]
+    pub filter: ::core::option::Option<Filter>,
+    /// The named vector to compare. Empty: the collection's default vector.
+    #[prost(string, tag = "6")]
+    pub vector: ::prost::alloc::string::String,
+    /// See Query.diversity. It applies within each interest.
+    #[prost(float, optional, tag = "7")]
+    pub diversity: ::core::option::Option<f32>,
+    /// See Query.distinct. It applies within each interest.
+    #[prost(bool, tag = "8")]
+    pub distinct: bool,
+    #[prost(enumeration = "Consistency", tag = "9")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "11")]
+    #[serde(rename = "attributes")]
+    pub include_attributes: bool,
+}
+impl ::prost::Name for RecommendRequest {
+    const NAME: &'static str = "RecommendRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecommendRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecommendRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecommendResponse {
+    /// The interests take turns, the larger ones more often. Scores are those for the hit's interest.
+    #[prost(message, repeated, tag = "1")]
+    pub hits: ::prost::alloc::vec::Vec<Hit>,
+    /// Likes and dislikes that were ignored: there is no such image, or it lacks the vector. IMAGE_NOT_FOUND if no like is left.
+    #[prost(string, repeated, tag = "2")]
+    pub unknown_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name of the vector that was compared.
+    #[prost(string, tag = "3")]
+    pub vector: ::prost::alloc::string::String,
+    /// See SearchResponse.unseen_count.
+    #[prost(uint64, tag = "4")]
+    pub unseen_count: u64,
+}
+impl ::prost::Name for RecommendResponse {
+    const NAME: &'static str = "RecommendResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.RecommendResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.RecommendResponse".into()
     }
 }
 /// Generated client implementations.
@@ -9774,6 +11253,32 @@ pub mod search_service_client {
                 .insert(GrpcMethod::new("omma.v1.SearchService", "BatchSearch"));
             self.inner.unary(req, path, codec).await
         }
+        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
+        /// interest gets its share of the hits.
+        pub async fn recommend(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecommendRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecommendResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SearchService/Recommend",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -9801,6 +11306,15 @@ pub mod search_service_server {
             request: tonic::Request<super::BatchSearchRequest>,
         ) -> std::result::Result<
             tonic::Response<super::BatchSearchResponse>,
+            tonic::Status,
+        >;
+        /// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
+        /// interest gets its share of the hits.
+        async fn recommend(
+            &self,
+            request: tonic::Request<super::RecommendRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecommendResponse>,
             tonic::Status,
         >;
     }
@@ -9956,6 +11470,51 @@ pub mod search_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BatchSearchSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SearchService/Recommend" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecommendSvc<T: SearchService>(pub Arc<T>);
+                    impl<
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::RecommendRequest>
+                    for RecommendSvc<T> {
+                        type Response = super::RecommendResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecommendRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SearchService>::recommend(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecommendSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -24,6 +24,11 @@ pub fn map<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<BT
     from.deserialize_map(BoundedMap::<T, MOST_ENTRIES>(PhantomData))
 }
 
+/// For `deserialize_with`: the labels of images.
+pub fn labels<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
+    from.deserialize_map(BoundedMap::<String, { 64 * MOST_ENTRIES }>(PhantomData))
+}
+
 struct BoundedList<T, const MOST: usize>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedList<T, MOST> {

@@ -11,7 +11,7 @@ mod scalars;
 use std::collections::BTreeMap;
 
 pub use attribute::attributes;
-pub use bounded::{list, list_of, map};
+pub use bounded::{labels, list, list_of, map};
 pub use failure::{Failure, FieldFailure};
 pub use scalars::{AllNamed, Base64, Decimal, Hex, Named, Seconds, Time};
 use schemars::JsonSchema;
@@ -53,7 +53,22 @@ impl Serialize for Embedding {
     }
 }
 
+impl<'de> Deserialize<'de> for Embedding {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Ok(Self { values: Vec::deserialize(from)? })
+    }
+}
+
 schema!(Filter, { "type": "string", "examples": ["colour = 'red' and price < 10"] });
+
+impl Serialize for Filter {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match &self.condition {
+            Some(Condition::Text(text)) => to.serialize_str(text),
+            _ => to.serialize_str("(not given as a text)"),
+        }
+    }
+}
 
 impl<'de> Deserialize<'de> for Filter {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {

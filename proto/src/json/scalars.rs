@@ -71,6 +71,12 @@ impl Seconds {
     pub fn serialize<S: Serializer>(duration: &Option<Duration>, to: S) -> Result<S::Ok, S::Error> {
         duration.map(|d| d.seconds as f64 + f64::from(d.nanos) / 1e9).serialize(to)
     }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+        let duration = std::time::Duration::try_from_secs_f64(f64::deserialize(from)?).ok();
+        let duration = duration.and_then(|duration| duration.try_into().ok());
+        duration.map(Some).ok_or_else(|| serde::de::Error::custom("expected a number of seconds"))
+    }
 }
 
 /// A value of the enum `E` by its name, such as `"catching_up"`. Those of a newer server are `"unspecified"`.

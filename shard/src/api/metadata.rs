@@ -28,7 +28,7 @@ impl MetadataService for Node {
         let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
         let newer = other || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: newer.then(|| Metadata { requests: Vec::new(), ..(*metadata).clone() }),
+            metadata: newer.then(|| for_coordinators(&metadata)),
             leaders: self.leader_hints(),
             traits: self.models.traits(),
         }))
@@ -68,6 +68,13 @@ impl MetadataService for Node {
         };
         Err(ApiError::new(reason, text).into())
     }
+}
+
+/// The metadata without their large parts, which only shard nodes need.
+fn for_coordinators(metadata: &Metadata) -> Metadata {
+    let mut metadata = Metadata { requests: Vec::new(), ..metadata.clone() };
+    metadata.subscriptions.iter_mut().for_each(|entry| entry.embedding.clear());
+    metadata
 }
 
 /// Only the metadata leader may raise the feature level: too high a level would stop every replica.

@@ -6,6 +6,7 @@ mod checks;
 mod copies;
 mod encode;
 mod errors;
+mod events;
 mod group_commit;
 mod list;
 mod metadata;
@@ -150,6 +151,10 @@ shard_service! {
     store_model_file(StoreModelFileRequest) -> StoreModelFileResponse = store_model_part;
     read_model_file(ReadModelFileRequest) -> ReadModelFileResponse = read_model_part;
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
+    project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
+    read_projection(ReadProjectionRequest) -> ReadProjectionResponse = projection;
+    announce_subscription(AnnounceSubscriptionRequest) -> AnnounceSubscriptionResponse = announce;
+    list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = events;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
     get_digests(GetDigestsRequest) -> GetDigestsResponse = digest_history;
 }

@@ -1,4 +1,4 @@
-//! Receives, serves and prepares the files of models.
+//! Receives, serves and prepares the files of models, and applies projections.
 
 use omma_common::deadline::Deadline;
 use omma_common::model_files;
@@ -33,5 +33,17 @@ impl ShardApi {
     ) -> ApiResult<PrepareModelResponse> {
         let model = request.model.ok_or_else(|| errors::missing("model"))?;
         Ok(PrepareModelResponse { vector_space: self.node.models.prepare(&model).await? })
+    }
+
+    pub(super) async fn project(&self, request: ProjectEmbeddingRequest, _: Deadline) -> ApiResult<ProjectEmbeddingResponse> {
+        let ProjectEmbeddingRequest { projection, embedding } = request;
+        let matrix = self.node.models.projections.get(&projection.unwrap_or_default()).await?;
+        let embedding = blocking(move || matrix.apply(&embedding, embedding.len() / size_of::<f32>())).await?;
+        Ok(ProjectEmbeddingResponse { embedding })
+    }
+
+    pub(super) async fn projection(&self, request: ReadProjectionRequest, _: Deadline) -> ApiResult<ReadProjectionResponse> {
+        let matrix = self.node.models.projections.get(&request.projection.unwrap_or_default()).await?;
+        Ok(ReadProjectionResponse { numbers: blocking(move || matrix.to_bytes()).await })
     }
 }

@@ -89,4 +89,22 @@ impl PlacementService for Node {
         let (collection_uid, key) = found.next;
         Ok(Response::new(PurgeSlotsResponse { done: false, collection_uid, key }))
     }
+
+    async fn export_events(&self, request: Request<ExportEventsRequest>) -> RpcResult<ExportEventsResponse> {
+        let deadline = Deadline::of(request.metadata());
+        let ExportEventsRequest { group_id, collection_uid, after } = request.into_inner();
+        let shard = local_replica(self, group_id)?;
+        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
+        let found = blocking(move || shard.state.export_events((collection_uid, after.unwrap_or_default()))).await;
+        let (collection_uid, batch) = found.map_err(ApiError::from)?.unzip();
+        Ok(Response::new(ExportEventsResponse { collection_uid: collection_uid.unwrap_or(0), batch }))
+    }
+
+    async fn import_events(&self, request: Request<ImportEventsRequest>) -> RpcResult<ImportEventsResponse> {
+        let deadline = Deadline::of(request.metadata());
+        let ImportEventsRequest { group_id, collection_uid, batch } = request.into_inner();
+        let batch = batch.ok_or_else(|| errors::missing("batch"))?;
+        local_replica(self, group_id)?.propose("", collection_uid, Command::AdoptEvents(batch), deadline).await?;
+        Ok(Response::new(ImportEventsResponse {}))
+    }
 }

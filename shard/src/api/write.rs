@@ -15,8 +15,8 @@ use super::{ApiResult, ShardApi, errors, group_commit};
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::command::{self, RECORDS_PER_COMMAND, vector_set};
-use crate::images::{now_micros, sixteen_bits};
-use crate::node::LocalReplica;
+use crate::images::now_micros;
+use crate::node::{LocalReplica, blocking};
 
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
@@ -43,16 +43,12 @@ impl ShardApi {
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
         }
-        let mut records: Vec<PutRecord> = prepared.iter().filter_map(|p| p.as_ref().ok().cloned()).collect();
-        records.iter_mut().for_each(|record| sixteen_bits::round(record, &header.vectors));
+        let records: Vec<PutRecord> = prepared.iter().filter_map(|p| p.as_ref().ok().cloned()).collect();
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => {
-                let (vectors, quantization) =
-                    (Some(vector_set(&header.vectors, header.last_vector_id)), header.quantization);
-                let (put_micros, expiry_attribute) = (now_micros(), header.expiry_attribute.clone());
-                let put = PutRecords { vectors, records, quantization, put_micros, expiry_attribute };
-                shard.propose_command(self.command(&header, request.request_id, Command::Put(put)), deadline).await?
+                let put = Command::Put(self.put_of(records, &shard, &header, deadline).await?);
+                shard.propose_command(self.command(&header, request.request_id, put), deadline).await?
             }
         };
         let mut effects = outcome.effects.into_iter();
@@ -65,6 +61,36 @@ impl ShardApi {
             }
         });
         Ok(PutImagesResponse { results: results.collect(), applied_index })
+    }
+
+    /// The command that stores `records`, with their projections and their matches.
+    async fn put_of(
+        &self,
+        records: Vec<PutRecord>,
+        shard: &LocalReplica,
+        header: &GroupRequestHeader,
+        deadline: Deadline,
+    ) -> ApiResult<PutRecords> {
+        let mut records = self.node.finish_records(records, &header.vectors).await?;
+        let announced = shard.state.collection(header.collection_uid).map_or(0, |stored| stored.last_subscription_id);
+        let watchlist = self.node.watchlist(header.collection_uid, announced, deadline).await?;
+        let last_subscription_id = Some(watchlist.last_id);
+        if !watchlist.is_empty() {
+            let compare = move || {
+                watchlist.compare(&mut records);
+                records
+            };
+            records = blocking(compare).await;
+        }
+        Ok(PutRecords {
+            vectors: Some(vector_set(&header.vectors, header.last_vector_id)),
+            records,
+            quantization: header.quantization,
+            put_micros: now_micros(),
+            expiry_attribute: header.expiry_attribute.clone(),
+            last_subscription_id,
+            group_id: header.group_id,
+        })
     }
 
     pub(super) async fn delete(

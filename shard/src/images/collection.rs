@@ -257,12 +257,12 @@ impl Collections {
         live.chain(known.dropped.iter().map(|uid| dropped(*uid))).collect()
     }
 
-    /// The digest of all records after the collections in `changed` replace the current ones.
+    /// The digest of all records and events after the collections in `changed` replace the current ones.
     pub(super) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
         let known = self.0.read();
         let unchanged = known.entries.values().map(|e| &e.stored).filter(|stored| !changed.contains_key(&stored.uid));
         let live = unchanged.chain(changed.values().filter(|stored| !stored.dropped));
-        live.map(|stored| digest::from_bytes(&stored.digest)).sum()
+        live.map(|stored| digest::from_bytes(&stored.digest) + digest::from_bytes(&stored.events_digest)).sum()
     }
 
     /// The indexes of a collection that is not dropped, or new ones. Its counts and digest follow once its records are

@@ -14,7 +14,8 @@ pub(crate) mod planner;
 mod requests;
 mod state;
 mod state_machine;
-mod vectors;
+pub(crate) mod subscriptions;
+pub(crate) mod vectors;
 
 pub(crate) use nodes::is_placed_on;
 pub use state_machine::MetadataStateMachine;

@@ -30,9 +30,11 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
     if command.request.is_none() {
         return false;
     }
-    // Filters may be large.
-    if let Some(Command::StartDeletion(start)) = &mut command.command {
-        start.filter = None;
+    // Filters and embeddings may be large.
+    match &mut command.command {
+        Some(Command::StartDeletion(start)) => start.filter = None,
+        Some(Command::CreateSubscription(new)) => *new = Default::default(),
+        _ => {}
     }
     let (collection, job_id) = (Some(effect.collection.clone()), effect.job_id);
     metadata.requests.push(RememberedRequest { command: Some(command), collection, job_id });

@@ -11,7 +11,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Collection, JobState, Model, VectorState};
 
-use super::{aliases, feature_level, groups, jobs, models, moves, nodes, requests, vectors};
+use super::{aliases, feature_level, groups, jobs, models, moves, nodes, requests, subscriptions, vectors};
 
 /// Applies the command at log `index`.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
@@ -81,6 +81,8 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::CompleteDuplicates(end)) => without_collection(jobs::complete_duplicates(metadata, end)),
         Some(Command::SetJobState(set)) => without_collection(jobs::set_state(metadata, &set)),
         Some(Command::ReportJob(report)) => without_collection(jobs::report(metadata, report)),
+        Some(Command::CreateSubscription(new)) => without_collection(subscriptions::create(metadata, new)),
+        Some(Command::DeleteSubscription(delete)) => without_collection(subscriptions::delete(metadata, &delete)),
         None => Err(MetadataRefusal::Invalid),
     }
 }
@@ -192,6 +194,7 @@ fn create_collection(metadata: &mut Metadata, create: CreateCollection) -> Appli
         vectors::insert(&mut entry, &metadata.models, new, VectorState::Ready)?;
     }
     let collection = entry.collection.get_or_insert_default();
+    vectors::check_projections(metadata, collection)?;
     vectors::set_default(collection, &default_vector)?;
     let collection = collection.clone();
     let followed: Vec<_> = collection.vectors.iter().filter(|vector| vector.background).collect();
@@ -233,6 +236,7 @@ fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleting) -> Appl
     let changed = !std::mem::replace(&mut entry.deleting, true);
     let collection = entry.collection.clone().unwrap_or_default();
     jobs::end_all(metadata, |job| job.collection_uid == collection.uid, JobState::Cancelled, mark.time);
+    metadata.subscriptions.retain(|entry| entry.collection_uid != collection.uid);
     done(collection, changed)
 }
 

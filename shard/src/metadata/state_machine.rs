@@ -1,4 +1,5 @@
-//! The replicated state of the metadata group. The metadata are small, so every change stores them as a whole.
+//! The replicated state of the metadata group. The metadata are small, so every change stores them as a whole. Only
+//! the subscriptions are stored apart, when they change.
 
 use std::sync::Arc;
 
@@ -14,9 +15,10 @@ use crate::store::{Batch, Store, Table};
 
 const TABLE: &str = "metadata";
 const STATE: &[u8] = b"state";
+const SUBSCRIPTIONS: &[u8] = b"subscriptions";
 const RAFT: &[u8] = b"raft";
 /// Largest snapshot in bytes. It is a single chunk, because collections and nodes are bounded.
-pub(super) const MAX_SNAPSHOT_BYTES: usize = 16 << 20;
+pub(super) const MAX_SNAPSHOT_BYTES: usize = 32 << 20;
 
 /// The metadata group's state machine. All parts of the process read the metadata from it.
 #[derive(Clone)]
@@ -30,10 +32,8 @@ impl MetadataStateMachine {
     /// Opens the metadata in `store`, or starts with none.
     pub fn open(store: Store) -> Result<Self, StateError> {
         let table = store.table(TABLE)?;
-        let metadata = match table.get(STATE)? {
-            Some(value) => open_message("metadata", &value)?,
-            None => Metadata::default(),
-        };
+        let read = |key| table.get(key)?.map_or(Ok(Metadata::default()), |value| open_message("metadata", &value));
+        let metadata = Metadata { subscriptions: read(SUBSCRIPTIONS)?.subscriptions, ..read(STATE)? };
         feature_level::check(&metadata)?;
         Ok(Self { store, table, current: Arc::new(watch::Sender::new(Arc::new(metadata))) })
     }
@@ -50,7 +50,12 @@ impl MetadataStateMachine {
 
     fn save(&self, metadata: &Metadata, raft: &Bytes) -> Result<(), StateError> {
         let mut batch = Batch::default();
-        batch.insert(STATE, message_with_checksum(metadata));
+        let mut rest = metadata.clone();
+        let subscriptions = std::mem::take(&mut rest.subscriptions);
+        batch.insert(STATE, message_with_checksum(&rest));
+        if subscriptions != self.current().subscriptions {
+            batch.insert(SUBSCRIPTIONS, message_with_checksum(&Metadata { subscriptions, ..Metadata::default() }));
+        }
         batch.insert(RAFT, with_checksum(raft));
         self.table.apply(batch)?;
         Ok(())

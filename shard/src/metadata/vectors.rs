@@ -1,15 +1,16 @@
 //! The named vectors of collections. Pure.
 
 use omma_common::ids::{VectorId, check_collection_name};
-use omma_common::limits::{MAX_DIMENSION, MAX_VECTORS};
+use omma_common::limits::{MAX_DIMENSION, MAX_PROJECTIONS, MAX_VECTORS};
 use omma_common::models::computes;
+use omma_common::projection::source_of;
 use omma_common::regions::regions_of;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddVector, CollectionEntry, DropVector, Metadata, MetadataRefusal};
-use omma_proto::v1::{Collection, JobState, Model, NamedVector, NewVector, VectorSpace, VectorState};
+use omma_proto::v1::{Collection, JobState, Model, NamedVector, NewVector, Projection, VectorSpace, VectorState};
 
 use super::state::{Applied, Effect, live_entry};
-use super::{jobs, models};
+use super::{jobs, models, subscriptions};
 
 pub(super) fn is_valid_space(space: &VectorSpace) -> bool {
     !space.id.is_empty() && (1..=MAX_DIMENSION).contains(&space.dimension)
@@ -22,7 +23,7 @@ pub(super) fn insert(
     new: NewVector,
     state: VectorState,
 ) -> Result<VectorId, MetadataRefusal> {
-    let (NewVector { name, model, vector_space, background, regions }, collection) =
+    let (NewVector { name, model, vector_space, background, regions, projection }, collection) =
         (new, entry.collection.get_or_insert_default());
     let cannot_follow = background && (model.is_empty() || collection.without_thumbnails);
     if check_collection_name(&name).is_err() || !vector_space.as_ref().is_some_and(is_valid_space) || cannot_follow {
@@ -36,11 +37,15 @@ pub(super) fn insert(
     if regions && !collection.vectors.iter().any(has_same_source) {
         return Err(MetadataRefusal::VectorNotFound);
     }
+    if let Some(projection) = &projection {
+        let source = collection.vectors.iter().find(|known| known.name == projection.source);
+        check_projection(projection, source.ok_or(MetadataRefusal::VectorNotFound)?, vector_space.as_ref())?;
+    }
     let is_twin =
         |known: &NamedVector| (regions || !model.is_empty()) && known.regions == regions && has_same_source(known);
     if let Some(known) = collection.vectors.iter().find(|known| known.name == name || is_twin(known)) {
         let is_it =
-            has_same_source(known) && (&known.name, known.background, known.regions) == (&name, background, regions);
+            has_same_source(known) && known.projection == projection && (&known.name, known.background, known.regions) == (&name, background, regions);
         return if is_it { Ok(known.id) } else { Err(MetadataRefusal::VectorExists) };
     }
     if collection.vectors.len() >= MAX_VECTORS {
@@ -57,16 +62,39 @@ pub(super) fn insert(
         background,
         image_count: None,
         regions,
+        projection,
     });
     Ok(id)
 }
 
-/// Adds a vector, and starts the job that fills it if it has a model.
+/// Checks that a projection maps the embeddings of `source` into `space`.
+fn check_projection(projection: &Projection, source: &NamedVector, space: Option<&VectorSpace>) -> Result<(), MetadataRefusal> {
+    let [from, to] = [source.vector_space.as_ref(), space].map(|space| space.map_or(0, |space| u64::from(space.dimension)));
+    let fits = projection.numbers.is_empty() && projection.size_bytes == from * (1 + to) * size_of::<f32>() as u64;
+    (fits && !source.regions && source.projection.is_none()).then_some(()).ok_or(MetadataRefusal::Invalid)
+}
+
+/// Those of all collections.
+pub(crate) fn projections(metadata: &Metadata) -> impl Iterator<Item = &Projection> {
+    let vectors = metadata.collections.iter().flat_map(|entry| &entry.collection).flat_map(|c| &c.vectors);
+    vectors.filter_map(|vector| vector.projection.as_ref())
+}
+
+/// Checks that the cluster has room for the projections of a new or `changed` collection.
+pub(super) fn check_projections(metadata: &Metadata, changed: &Collection) -> Result<(), MetadataRefusal> {
+    let others = metadata.collections.iter().flat_map(|entry| &entry.collection).filter(|other| other.uid != changed.uid);
+    let vectors = others.chain([changed]).flat_map(|collection| &collection.vectors);
+    let sizes: Vec<u64> = vectors.filter_map(|vector| Some(vector.projection.as_ref()?.size_bytes)).collect();
+    let has_room = sizes.len() <= MAX_PROJECTIONS.0 && sizes.iter().sum::<u64>() <= MAX_PROJECTIONS.1;
+    has_room.then_some(()).ok_or(MetadataRefusal::TooManyProjections)
+}
+
+/// Adds a vector, and starts the job that fills it if it has a model or a projection.
 pub(super) fn add(metadata: &mut Metadata, add: AddVector) -> Applied {
     let new = add.vector.ok_or(MetadataRefusal::Invalid)?;
     // A copy, because the job may be refused.
     let mut entry = live_entry(metadata, &add.collection)?.clone();
-    let (has_model, state) = match new.model.is_empty() {
+    let (is_computed, state) = match new.model.is_empty() && new.projection.is_none() {
         true => (false, VectorState::Ready),
         false => (true, VectorState::Filling),
     };
@@ -76,20 +104,28 @@ pub(super) fn add(metadata: &mut Metadata, add: AddVector) -> Applied {
     let is_refilled = |v: &&mut NamedVector| v.id == id && v.name != collection.default_vector;
     collection.vectors.iter_mut().filter(is_refilled).for_each(|vector| vector.set_state(state));
     let collection = collection.clone();
-    let job_id = if has_model { jobs::start(metadata, &collection, Work::FillVector(id), add.time)? } else { 0 };
+    check_projections(metadata, &collection)?;
+    let job_id = if is_computed { jobs::start(metadata, &collection, Work::FillVector(id), add.time)? } else { 0 };
     *live_entry(metadata, &add.collection)? = entry;
     Ok(Effect { collection, job_id, changed: true })
 }
 
 /// Drops a vector, with its regions, their jobs and perhaps its model. The leaders of the shard groups then remove its embeddings.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropVector) -> Applied {
+    let uid = live_entry(metadata, &drop.collection)?.collection.get_or_insert_default().uid;
+    let watched: Vec<VectorId> = subscriptions::of_collection(metadata, uid).iter().map(|entry| entry.vector_id).collect();
     let collection = live_entry(metadata, &drop.collection)?.collection.get_or_insert_default();
     let at = collection.vectors.iter().position(|v| v.name == drop.vector).ok_or(MetadataRefusal::VectorNotFound)?;
+    let mut sources = collection.vectors.iter().filter_map(|vector| source_of(vector, &collection.vectors));
+    if watched.contains(&collection.vectors[at].id) || sources.any(|source| source.name == drop.vector) {
+        return Err(MetadataRefusal::VectorNeeded);
+    }
     if collection.default_vector == drop.vector {
         let can_take_over = |v: &&NamedVector| {
             v.name != drop.vector && !v.model.is_empty() && !v.regions && v.state() == VectorState::Ready
         };
-        let next = collection.vectors.iter().rfind(can_take_over).ok_or(MetadataRefusal::VectorInUse)?.name.clone();
+        let source = source_of(&collection.vectors[at], &collection.vectors);
+        let next = source.or(collection.vectors.iter().rfind(can_take_over)).ok_or(MetadataRefusal::VectorInUse)?.name.clone();
         set_default(collection, &next)?;
     }
     let dropped = collection.vectors.remove(at);

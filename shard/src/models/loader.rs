@@ -64,15 +64,18 @@ impl Loader {
     pub(super) async fn install(self: Arc<Self>, model: Model) -> Result<Installed, ApiError> {
         model_files::check_files(&model.files)?;
         for file in &model.files {
-            let (files, digest) = (self.files.clone(), model_files::digest("digest", &file.digest)?);
-            if !blocking(move || files.verify(digest)).await? {
-                self.fetch(file).await?;
-            }
+            self.provide(file).await?;
         }
         blocking(move || self.load(&model)).await.map_err(|error| match error.reason {
             Reason::NoEncoder => ApiError::new(Reason::UnusableModel, error.message),
             _ => error,
         })
+    }
+
+    /// Gets `file` from a peer, unless this node has it intact.
+    pub(super) async fn provide(&self, file: &ModelFile) -> Result<(), ApiError> {
+        let (files, digest) = (self.files.clone(), model_files::digest("digest", &file.digest)?);
+        if blocking(move || files.verify(digest)).await? { Ok(()) } else { self.fetch(file).await }
     }
 
     fn load(&self, Model { name, files, .. }: &Model) -> Result<Installed, ApiError> {

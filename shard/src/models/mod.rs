@@ -1,11 +1,12 @@
 //! The cluster's models on this node. It loads those that the metadata list, and those that are about to be listed.
 //!
 //! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if the free memory allows
-//! it, and an `entry` holds the result.
+//! it, and an `entry` holds the result. `projections` keeps the numbers of these among the same files.
 
 mod entry;
 mod files;
 mod loader;
+mod projections;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -21,10 +22,12 @@ use omma_proto::internal::v1::{self as internal, Metadata, ModelTraits, PictureP
 use omma_proto::v1::{BoundingBox, Model, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
 
+use crate::metadata::vectors;
 use crate::runtime::blocking;
 use entry::Entry;
 pub(crate) use files::ModelFiles;
 pub(crate) use loader::Loader;
+use projections::Projections;
 
 /// How often failed attempts and unused files are looked at.
 const TICK: Duration = Duration::from_millis(500);
@@ -38,6 +41,7 @@ const MAX_STARTUP_TIME: Duration = Duration::from_secs(120);
 /// The models of this node.
 pub(crate) struct Models {
     loader: Arc<Loader>,
+    pub(crate) projections: Projections,
     /// All but the default model.
     entries: RwLock<Vec<Entry>>,
     /// The node has tried to load the models that were listed at its start.
@@ -46,7 +50,8 @@ pub(crate) struct Models {
 
 impl Models {
     pub(crate) fn new(loader: Loader) -> Self {
-        Self { loader: Arc::new(loader), entries: RwLock::default(), has_started: AtomicBool::new(false) }
+        let loader = Arc::new(loader);
+        Self { projections: Projections::new(loader.clone()), loader, entries: RwLock::default(), has_started: AtomicBool::new(false) }
     }
 
     pub(crate) fn files(&self) -> Arc<ModelFiles> {
@@ -184,8 +189,9 @@ impl Models {
             if self.startup_step(&metadata).is_none() || now > begun + MAX_STARTUP_TIME {
                 self.has_started.store(true, Ordering::Relaxed);
             }
-            let files = self.files();
-            blocking(move || files.sweep(&digests(metadata.models.iter()), &prepared, now)).await;
+            let (files, mut listed) = (self.files(), digests(metadata.models.iter()));
+            listed.extend(vectors::projections(&metadata).filter_map(|one| Digest::try_from(&one.digest[..]).ok()));
+            blocking(move || files.sweep(&listed, &prepared, now)).await;
             let _ = tokio::time::timeout(TICK, changes.changed()).await;
         }
     }

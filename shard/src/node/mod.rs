@@ -23,6 +23,7 @@ mod replica_safety;
 mod retry_window;
 mod slots;
 mod stores;
+mod subscriptions;
 mod vectors;
 
 use std::collections::{BTreeMap, HashMap};
@@ -162,6 +163,7 @@ pub(crate) struct Node {
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
     /// The other nodes whose last report was of nearly full memory, and its time.
     memory_nearly_full: Mutex<BTreeMap<NodeId, Instant>>,
+    watchlists: subscriptions::Watchlists,
     store: Store,
     preloads: Preloads,
     local_replicas: Arc<LocalReplicas>,
@@ -213,6 +215,7 @@ impl Node {
             comparisons: Mutex::default(),
             disk_nearly_full: Mutex::default(),
             memory_nearly_full: Mutex::default(),
+            watchlists: Mutex::default(),
             store,
             preloads,
             local_replicas,
@@ -247,6 +250,7 @@ impl Node {
             bootstrap::keep_registered(&self),
             reconcile::follow(&self),
             self.models.follow(),
+            self.models.projections.follow(),
             cleanup::finish_deletions(&self),
             expiry::delete_expired(&self),
             retry_window::forget_old_outcomes(&self),
@@ -255,6 +259,7 @@ impl Node {
             slots::drive(&self),
             jobs::drive(&self),
             vectors::remove_dropped(&self),
+            subscriptions::forget_old_events(&self),
         );
     }
 

@@ -10,10 +10,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_common::limits::SUBSCRIPTIONS_FEATURE_LEVEL;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::{
-    EndSlotMove, ExportSlotsRequest, ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove,
+    EndSlotMove, EventPlace, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest, ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove,
     StepSlots, StepSlotsRequest, StepSlotsResponse, SwitchSlots,
 };
 use tokio::time::Instant;
@@ -66,6 +67,8 @@ struct SlotMover {
     caught_up: bool,
     /// Where the source continues to remove records; `None` once there are no more.
     purge: Option<(u64, u64)>,
+    /// The collection and the place of the last event that the target has taken over.
+    last_event: (u64, Option<EventPlace>),
 }
 
 /// A connection to a group's leader. Other replicas refuse calls; after each failure, the next replica is tried.
@@ -115,6 +118,7 @@ impl SlotMover {
             passes: 0,
             caught_up: false,
             purge: Some((0, 0)),
+            last_event: (0, None),
         }
     }
 
@@ -180,11 +184,32 @@ impl SlotMover {
                 let purged = purged.map_err(|e| self.source.failed(&e))?.into_inner();
                 self.purge = (!purged.done).then_some((purged.collection_uid, purged.key));
             }
+            MoveAction::End if self.hand_over_events(node, metadata).await? => {}
             MoveAction::End => {
                 propose(node, Command::EndSlotMove(EndSlotMove { move_id })).await?;
                 tracing::info!(move_id, "slots have moved");
             }
         }
+        Ok(true)
+    }
+
+    /// Copies some events of a source that has no slots any more, and so may be retired. Returns `false` if none are left.
+    async fn hand_over_events(&mut self, node: &Node, metadata: &Metadata) -> Result<bool, String> {
+        let has_slots = metadata.groups.iter().any(|g| g.group_id == self.source.group && !g.slots.is_empty());
+        if has_slots || metadata.feature_level < SUBSCRIPTIONS_FEATURE_LEVEL {
+            return Ok(false);
+        }
+        let (collection_uid, after) = self.last_event;
+        let request = ExportEventsRequest { group_id: self.source.group, collection_uid, after };
+        let mut client = self.source.client(node, metadata).await?;
+        let read = client.export_events(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        let ExportEventsResponse { collection_uid, batch } = read.map_err(|e| self.source.failed(&e))?.into_inner();
+        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.place) else { return Ok(false) };
+        let request = ImportEventsRequest { group_id: self.target.group, collection_uid, batch };
+        let mut client = self.target.client(node, metadata).await?;
+        let imported = client.import_events(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        imported.map_err(|e| self.target.failed(&e))?;
+        self.last_event = (collection_uid, Some(last));
         Ok(true)
     }
 

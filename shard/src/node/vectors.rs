@@ -1,16 +1,20 @@
 //! Tells shard groups which named vectors their collections have. Every put does that; this is for the time between puts.
+//! Also finishes records for these vectors.
 
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::{FIRST_VECTOR, VectorId};
+use omma_common::projection::source_of;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{CollectionEntry, PutRecord, PutRecords};
+use omma_proto::v1::NamedVector;
 
-use super::{LocalReplica, Node};
+use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
 use crate::images::command::vector_set;
+use crate::images::sixteen_bits;
 
 const TICK: Duration = Duration::from_secs(1);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,14 +39,41 @@ pub(super) async fn remove_dropped(node: &Node) {
     }
 }
 
-/// Proposes `records` together with the vectors of their collection. Returns the effect of each, and the log index.
+impl Node {
+    /// Rounds the embeddings of `records`, and adds their projections. `vectors` are those of their collection.
+    pub(crate) async fn finish_records(
+        &self,
+        mut records: Vec<PutRecord>,
+        vectors: &[NamedVector],
+    ) -> Result<Vec<PutRecord>, ApiError> {
+        records.iter_mut().for_each(|record| sixteen_bits::round(record, vectors));
+        for vector in vectors {
+            let Some((source, projection)) = source_of(vector, vectors).zip(vector.projection.as_ref()) else { continue };
+            let (source_id, dimension) = (source.id, source.vector_space.as_ref().map_or(0, |space| space.dimension));
+            if records.iter().all(|record| !record.embeddings.contains_key(&source_id)) {
+                continue;
+            }
+            let (matrix, vector) = (self.models.projections.get(projection).await?, [vector.clone()]);
+            let project = move |mut record: PutRecord| {
+                if let Some(source) = record.embeddings.get(&source_id) {
+                    record.embeddings.insert(vector[0].id, matrix.apply(source, dimension as usize)?);
+                    sixteen_bits::round(&mut record, &vector);
+                }
+                Ok(record)
+            };
+            records = blocking(move || records.into_iter().map(project).collect::<Result<_, ApiError>>()).await?;
+        }
+        Ok(records)
+    }
+}
+
+/// Proposes finished `records` together with the vectors of their collection. Returns the effect of each, and the log index.
 pub(super) async fn put(
     shard: &LocalReplica,
     entry: &CollectionEntry,
-    mut records: Vec<PutRecord>,
+    records: Vec<PutRecord>,
 ) -> Result<(Vec<i32>, u64), ApiError> {
     let collection = entry.collection.clone().unwrap_or_default();
-    records.iter_mut().for_each(|record| crate::images::sixteen_bits::round(record, &collection.vectors));
     let vectors = Some(vector_set(&collection.vectors, entry.last_vector_id));
     let put = PutRecords { vectors, records, quantization: collection.quantization, ..PutRecords::default() };
     let (outcome, index) =

@@ -42,7 +42,11 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
             let cells = [
                 std::mem::take(&mut name),
                 vector.name.clone(),
-                if vector.model.is_empty() { "(supplied)".into() } else { vector.model.clone() },
+                match &vector.projection {
+                    Some(projection) => format!("(learned from {})", projection.source),
+                    None if vector.model.is_empty() => "(supplied)".into(),
+                    None => vector.model.clone(),
+                },
                 state(vector, collection),
                 space.dimension.to_string(),
                 space.id,

@@ -75,7 +75,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let there = before.vectors.iter().find(|vector| vector.vector_space.as_ref() == Some(&space) && !vector.regions);
     let background = args.background || there.is_some_and(|vector| vector.background);
     let (name, vector_space) = (args.name.unwrap_or_default(), args.as_published.then_some(space));
-    let vector = NewVector { name, model: model.name, background, vector_space, regions: false };
+    let vector = NewVector { name, model: model.name, background, vector_space, ..NewVector::default() };
     fill(context, omma, &args.collection, vector, args.no_wait).await
 }
 

@@ -2,6 +2,7 @@
 
 use omma_client::proto::{Embedding, Image, NamedVector};
 use omma_client::{ClientError, Omma, ReadOptions};
+use omma_common::projection::is_supplied;
 
 use crate::lookup::by_id;
 
@@ -15,7 +16,7 @@ pub(super) async fn fetch(
     vectors: &[NamedVector],
     mut images: Vec<&mut Image>,
 ) -> Result<(), ClientError> {
-    if vectors.iter().all(|vector| !vector.model.is_empty()) {
+    if vectors.iter().all(|vector| !is_supplied(vector)) {
         return Ok(());
     }
     let options = ReadOptions { include_embedding: true, ..ReadOptions::default() };
@@ -32,7 +33,7 @@ pub(super) async fn fetch(
 
 /// Those of an image's embeddings that fit a supplied one of `vectors`, by its name.
 pub(super) fn embeddings(vectors: &[NamedVector], image: &Image) -> impl Iterator<Item = (String, Embedding)> {
-    vectors.iter().filter(|vector| vector.model.is_empty()).filter_map(|vector| {
+    vectors.iter().filter(|vector| is_supplied(vector)).filter_map(|vector| {
         let embedding = image.embeddings.get(&vector.name).or(image.embedding.as_ref().filter(|_| vector.id == 1))?;
         let fits = vector.vector_space.as_ref()?.dimension as usize == embedding.values.len();
         fits.then(|| (vector.name.clone(), embedding.clone()))

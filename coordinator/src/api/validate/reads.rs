@@ -47,6 +47,11 @@ pub(crate) fn min_relevance(field: &str, relevance: Option<f32>) -> Result<Optio
     }
 }
 
+/// How much hits should differ: 0 to 1.
+pub(crate) fn diversity(field: &str, diversity: Option<f32>) -> Result<f32, ApiError> {
+    min_relevance(field, diversity).map(Option::unwrap_or_default)
+}
+
 /// How thoroughly to search: a factor from 0.1 to 100.
 pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use omma_common::duplicates::marks;
 use omma_common::file_attributes;
 use omma_common::ids::{FIRST_VECTOR, VectorId};
+use omma_common::projection::{is_supplied, source_of};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
@@ -35,7 +36,8 @@ pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes 
 pub fn vector_set(vectors: &[NamedVector], last_id: VectorId) -> VectorSet {
     let stored = |vector: &NamedVector| {
         let dimension = vector.vector_space.as_ref().map_or(0, |space| space.dimension);
-        (vector.id, StoredVector { dimension, is_supplied: vector.model.is_empty(), ..StoredVector::default() })
+        let source_id = source_of(vector, vectors).map_or(0, |source| source.id);
+        (vector.id, StoredVector { dimension, is_supplied: is_supplied(vector), source_id, ..StoredVector::default() })
     };
     VectorSet { last_id, vectors: vectors.iter().map(stored).collect() }
 }
@@ -70,6 +72,7 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
         Command::Drop(_) => add(&mut hasher, b"drop"),
         // These carry no request id.
         Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
+        Command::ForgetEvents(_) | Command::AdoptEvents(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
 }
@@ -101,9 +104,10 @@ fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord)
     }
 }
 
-/// Whether an image's embedding of vector `id` is from a client. If not, the cluster has computed it from the picture.
+/// Whether an image's embedding of vector `id` is from a client. If not, the cluster has computed it.
 pub(super) fn is_sent(content_digest: &[u8], vectors: &BTreeMap<VectorId, StoredVector>, id: &VectorId) -> bool {
-    content_digest.is_empty() || vectors.get(id).is_some_and(|vector| vector.is_supplied)
+    let (is_supplied, is_derived) = vectors.get(id).map_or((false, false), |v| (v.is_supplied, v.source_id != 0));
+    !is_derived && (content_digest.is_empty() || is_supplied)
 }
 
 /// Adds what a client has sent of an image: its picture, its embeddings and its attributes. The ids of vectors are left out,

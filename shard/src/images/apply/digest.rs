@@ -7,7 +7,7 @@
 use std::num::Wrapping;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{KeyedEmbedding, PutRecord};
+use omma_proto::internal::v1::{KeyedEmbedding, PutRecord, StoredEvent};
 use prost::Message;
 
 use crate::images::persist::embeddings::EmbeddingPlace;
@@ -32,6 +32,12 @@ pub(in crate::images) fn of_embedding(place: EmbeddingPlace, embedding: &KeyedEm
         hasher.update(&number.to_le_bytes());
     }
     from_bytes(&hasher.update(&embedding.values).finalize().as_bytes()[..16])
+}
+
+/// The digest of one event, or of the head of a log.
+pub(in crate::images) fn of_event(uid: u64, event: &StoredEvent) -> Digest {
+    let mut hasher = blake3::Hasher::new();
+    from_bytes(&hasher.update(&uid.to_le_bytes()).update(&event.encode_to_vec()).finalize().as_bytes()[..16])
 }
 
 /// Adds to a digest that is stored as bytes.

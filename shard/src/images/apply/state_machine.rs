@@ -3,6 +3,7 @@
 //!
 //! A record's key is derived from the log index: all replicas write the same keys, and newer records have greater ones.
 
+mod events;
 mod put;
 mod records;
 mod vectors;
@@ -19,7 +20,7 @@ use bytes::Bytes;
 use omma_common::vector;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DigestMark, ImageCommand, ImageOutcome, ImageRefusal, KeyedEmbedding, StoredCollection, StoredOutcome, StoredRecord,
+    DigestMark, EventPlace, ImageCommand, ImageOutcome, ImageRefusal, KeyedEmbedding, StoredCollection, StoredEvent, StoredOutcome, StoredRecord,
 };
 use prost::Message;
 
@@ -127,6 +128,8 @@ pub(in crate::images) struct PendingChanges<'a> {
     /// The records that the batch writes and removes.
     records: ChangedRecords,
     embeddings: ChangedEmbeddings,
+    /// The events and heads that the batch writes and removes, by collection and place.
+    events: HashMap<(u64, EventPlace), Option<StoredEvent>>,
     /// Collections after the batch.
     collections: HashMap<u64, StoredCollection>,
     pub(in crate::images) batch: Batch,
@@ -144,6 +147,7 @@ impl<'a> PendingChanges<'a> {
             ids: HashMap::new(),
             records: BTreeMap::new(),
             embeddings: HashMap::new(),
+            events: HashMap::new(),
             collections: HashMap::new(),
             batch: Batch::default(),
             slots: data.slots(),
@@ -201,6 +205,8 @@ impl<'a> PendingChanges<'a> {
             Command::StepSlots(step) => Ok(self.step_slots(index, &step)),
             Command::Import(import) => self.import(uid, index, import),
             Command::Purge(purge) => self.purge(uid, purge),
+            Command::ForgetEvents(forget) => self.forget_events(uid, forget),
+            Command::AdoptEvents(adopt) => self.adopt_events(uid, adopt),
             Command::Forget(forget) => {
                 self.forgotten = self.forgotten.max(forget.until_index.min(index));
                 self.batch.insert(keys::FORGOTTEN, with_checksum(&self.forgotten.to_be_bytes()));

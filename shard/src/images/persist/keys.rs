@@ -12,11 +12,13 @@
 //! | `x` | uid, vector id | nothing: the vector is dropped, and its embeddings are not all removed yet |
 //! | `p` | uid, record key | thumbnail |
 //! | `t` | uid, key | tombstone: a removed record or embedding that a graph may still hold |
+//! | `s` | uid, subscription id, origin, record key | event, or the head of a log of events |
 //! | `q` | log index, and a position if it came with a move of slots | outcome of a request that had a request id |
 //! | `u` | uid, request id | log indexes and positions of the request's outcomes |
 //! | `d` | move id, uid, log index × 4096 + position | id of an image that was removed while its slot moved away |
 
 use omma_common::ids::VectorId;
+use omma_proto::internal::v1::EventPlace;
 
 use crate::format::{damaged, open_u64};
 use crate::group::state_machine::StateError;
@@ -118,6 +120,11 @@ pub(in crate::images) fn removal(move_id: u64, uid: u64, key: RecordKey) -> Vec<
     join(b'd', move_id, &[uid.to_be_bytes(), key.to_be_bytes()].concat())
 }
 
+pub(in crate::images) fn event(uid: u64, place: EventPlace) -> Vec<u8> {
+    let EventPlace { subscription_id, origin, key } = place;
+    join(b's', uid, &[&subscription_id.to_be_bytes()[..], &origin.to_be_bytes(), &key.to_be_bytes()].concat())
+}
+
 /// Prefix of all removals during one slot move.
 pub(in crate::images) fn removals(move_id: u64) -> Vec<u8> {
     join(b'd', move_id, &[])
@@ -128,8 +135,8 @@ pub(in crate::images) fn tombstones(uid: u64) -> Vec<u8> {
     join(b't', uid, &[])
 }
 /// Prefixes of everything that belongs to a collection, except its own entry.
-pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 6] {
-    [b'i', b'r', b'v', b'l', b'p', b't'].map(|prefix| join(prefix, uid, &[]))
+pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 7] {
+    [b'i', b'r', b'v', b'l', b'p', b't', b's'].map(|prefix| join(prefix, uid, &[]))
 }
 /// Prefixes of a named vector's embeddings, and of their late keys.
 pub(in crate::images) fn vector_contents(uid: u64, vector: VectorId) -> [Vec<u8>; 2] {

@@ -5,6 +5,7 @@ pub(super) mod checkpoint;
 pub(super) mod checkpoint_store;
 mod compaction;
 pub(super) mod embeddings;
+pub(super) mod events;
 mod graphs;
 pub(super) mod images;
 pub(super) mod keys;

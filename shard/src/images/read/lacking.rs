@@ -15,18 +15,18 @@ use crate::images::state::ImageState;
 
 /// Most records that one call scans after its cursor.
 const MAX_SCANNED: usize = 20_000;
-/// A call ends once its thumbnails have this many bytes.
+/// A call ends once its inputs have this many bytes.
 const MAX_BYTES: usize = 16 << 20;
 
-/// The thumbnail of a record.
+/// What the embedding of a record is computed from.
 #[derive(Debug, Clone)]
-pub struct StoredThumbnail {
+pub struct FillInput {
     /// The image's id.
     pub id: String,
     /// The record's key.
     pub key: u64,
-    /// Not empty.
-    pub jpeg: Bytes,
+    /// Its thumbnail, or for a projection its embeddings of the source. Not empty.
+    pub bytes: Bytes,
     /// Those that the sender of the picture has named.
     pub boxes: Vec<BoundingBox>,
 }
@@ -34,8 +34,8 @@ pub struct StoredThumbnail {
 /// Some of the images that lack a vector.
 #[derive(Debug, Default)]
 pub struct Lacking {
-    /// Those that have thumbnails, in the order of their keys.
-    pub thumbnails: Vec<StoredThumbnail>,
+    /// Those that have one, in the order of their keys.
+    pub inputs: Vec<FillInput>,
     /// How many without a thumbnail were passed over.
     pub passed_over: u64,
     /// Key of the last record that was scanned.
@@ -59,38 +59,38 @@ impl ImageState {
         let data = self.data();
         let (Images { table, collection }, has_others) =
             (Images::view(&data.table, uid)?, data.slots().holds_records_outside(slots));
-        let filled = collection.vectors.get(&vector).ok_or(StateError::VectorDropped)?.image_count;
+        let filled = collection.vectors.get(&vector).ok_or(StateError::VectorDropped)?;
+        let embedding = |vector, record| EmbeddingPlace { uid, vector, record }.read(&table);
+        // An image gets a projection together with its source.
+        let source = collection.vectors.get(&filled.source_id);
         let lacks = |record: RecordKey, id: &str| {
-            Ok::<_, StateError>(
-                slots.contains(slot_of(id)) && EmbeddingPlace { uid, vector, record }.read(&table)?.is_none(),
-            )
+            let lacks = slots.contains(slot_of(id)) && embedding(vector, record)?.is_none();
+            Ok::<_, StateError>(lacks && (source.is_none() || embedding(filled.source_id, record)?.is_some()))
         };
-        let total = collection.image_count.saturating_sub(filled);
+        let total = source.map_or(collection.image_count, |source| source.image_count).saturating_sub(filled.image_count);
         let (mut found, mut bytes) = (Lacking { cursor, is_end: true, total, ..Lacking::default() }, 0);
         if total == 0 {
             return Ok(found);
         }
         for (scanned, entry) in records_from(&table, uid, cursor.saturating_add(1)).enumerate() {
-            if found.thumbnails.len() >= most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
+            if found.inputs.len() >= most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
                 return Ok(Lacking { is_end: false, ..found });
             }
             let (key, mut record) = entry?;
             found.cursor = key;
             if lacks(key, &record.id)? {
-                let jpeg = thumbnail(&table, uid, key)?;
-                bytes += jpeg.len();
-                found.passed_over += u64::from(jpeg.is_empty());
+                let own = match source {
+                    Some(_) => embedding(filled.source_id, key)?.unwrap_or_default().values,
+                    None => thumbnail(&table, uid, key)?,
+                };
+                bytes += own.len();
+                found.passed_over += u64::from(own.is_empty());
                 let boxes = file_attributes::boxes(&file_attributes::split(&mut record.attributes));
-                found.thumbnails.extend((!jpeg.is_empty()).then_some(StoredThumbnail {
-                    id: record.id,
-                    key,
-                    jpeg,
-                    boxes,
-                }));
+                found.inputs.extend((!own.is_empty()).then_some(FillInput { id: record.id, key, bytes: own, boxes }));
             }
         }
         // While slots move, the counts include the images of another group.
-        if has_others && total > found.thumbnails.len() as u64 {
+        if has_others && total > found.inputs.len() as u64 {
             found.total = 0;
             for entry in records_from(&table, uid, 0) {
                 let (key, record) = entry?;

@@ -3,6 +3,7 @@
 mod batch;
 pub(super) mod count;
 pub(super) mod duplicates;
+mod events;
 pub(super) mod expiry;
 mod fusion;
 pub(super) mod get;
@@ -13,5 +14,5 @@ mod per_value;
 pub(super) mod ranking;
 pub mod recall;
 pub(super) mod record_cache;
-mod regions;
+pub(super) mod regions;
 mod rescoring;

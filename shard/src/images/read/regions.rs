@@ -15,17 +15,22 @@ use crate::group::state_machine::StateError;
 const REGION_SHARE: f32 = 0.7;
 
 /// The highest score among the embeddings in `numbers`, and the box of that one. Of equal ones, the first.
-pub(super) fn best_part(query: &[f32], numbers: &[f32]) -> Option<(f32, Option<BoundingBox>)> {
+pub(crate) fn best_part(query: &[f32], numbers: &[f32]) -> Option<(f32, Option<BoundingBox>)> {
     // Rounding can make an embedding a little longer than 1.
     let score = |embedding| dot(query, embedding).clamp(-1.0, 1.0);
     let scores = regions::embeddings(numbers, query.len()).map(|(place, embedding)| (score(embedding), place));
     scores.reduce(|best, next| if next.0 > best.0 { next } else { best })
 }
 
+/// What the `cosine` of a region counts, if `unrelated` images have this score. It keeps the order of regions.
+pub(crate) fn discounted(cosine: f32, unrelated: f32) -> f32 {
+    unrelated + REGION_SHARE * (cosine - unrelated)
+}
+
 impl VectorTerm {
-    /// What the `cosine` of a region counts. It keeps the order of regions.
+    /// See [`discounted`].
     pub(super) fn discounted(&self, cosine: f32) -> f32 {
-        self.missing_score + REGION_SHARE * (cosine - self.missing_score)
+        discounted(cosine, self.missing_score)
     }
 
     /// The inverse of [`VectorTerm::discounted`].

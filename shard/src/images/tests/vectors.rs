@@ -7,7 +7,7 @@ use omma_proto::v1::NamedVector;
 
 use super::*;
 use crate::images::persist::keys;
-use crate::images::{StoredThumbnail, VectorTerm};
+use crate::images::{FillInput, VectorTerm};
 
 /// The vectors `ids` of a collection that has had those up to `last_id`. Callers supply vector 3.
 pub(super) fn put_in(last_id: u32, ids: &[u32], records: Vec<PutRecord>) -> Command {
@@ -36,12 +36,12 @@ fn picture(id: &str, picture: u64, vectors: &[u32]) -> PutRecord {
 
 /// What a job makes of up to `most` images that lack vector 2.
 fn computed(state: &ImageState, most: usize) -> Vec<PutRecord> {
-    let compute = |StoredThumbnail { id, key, jpeg, .. }| {
+    let compute = |FillInput { id, key, bytes: jpeg, .. }| {
         let embeddings = [(2, to_bytes(&embed(2, u64::from_le_bytes(jpeg[..].try_into().unwrap()))))].into();
         PutRecord { id, embeddings, amends: true, computed_from: key, ..PutRecord::default() }
     };
     let all: SlotSet = (0..SLOTS).collect();
-    state.lacking(UID, 2, &all, 0, most).unwrap().thumbnails.into_iter().map(compute).collect()
+    state.lacking(UID, 2, &all, 0, most).unwrap().inputs.into_iter().map(compute).collect()
 }
 
 pub(super) fn find(

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::{Bytes, BytesMut};
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
-    SnapshotEnd, SnapshotItem, SnapshotRecord, SnapshotRemoval, SnapshotStart, StoredCollection,
+    EventPlace, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotRemoval, SnapshotStart, StoredCollection,
 };
 use prost::Message;
 
@@ -17,6 +17,7 @@ use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::images::apply::outcomes;
 use crate::images::apply::state_machine::emptied;
 use crate::images::persist::embeddings::EmbeddingPlace;
+use crate::images::persist::events::{END, events_between, write_event};
 use crate::images::persist::images::Images;
 use crate::images::persist::keys;
 use crate::images::persist::records::{count_record, records_from, thumbnail, write_record};
@@ -43,7 +44,9 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
     let removals = slots.current_move.as_ref().map(|m| removals(&table, m.move_id)).into_iter().flatten();
     let (applied_index, slots) = (data.applied(), Some(slots.to_stored()));
     let start = Item::Start(SnapshotStart { format: FORMAT, applied_index, collections, slots });
-    let records = live.into_iter().flat_map(move |collection| records(Images { table: table.clone(), collection }));
+    let records = live.into_iter().flat_map(move |collection| {
+        events(&table, collection.uid).chain(records(Images { table: table.clone(), collection }))
+    });
     let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(removals).chain(records);
     let (mut sent, mut ended) = (0, false);
     Box::new(std::iter::from_fn(move || {
@@ -63,6 +66,11 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
         }
         (!chunk.is_empty()).then(|| Ok(chunk.freeze()))
     }))
+}
+
+fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
+    let item = move |event| Item::Event(SnapshotEvent { collection_uid, event: Some(event) });
+    events_between(table, collection_uid, EventPlace::default(), END).map(move |event| event.map(item))
 }
 
 /// The live records of a collection.
@@ -140,6 +148,11 @@ impl Receiver {
             Item::Removal(SnapshotRemoval { collection_uid, key, id }) => {
                 self.batch.insert(keys::removal(self.move_id, collection_uid, key), with_checksum(id.as_bytes()));
             }
+            Item::Event(SnapshotEvent { collection_uid, event }) => {
+                let collection = self.collections.get_mut(&collection_uid);
+                let (collection, event) = collection.zip(event).ok_or_else(|| damaged("an event belongs to no collection"))?;
+                write_event(&mut self.batch, collection, &event);
+            }
             Item::Record(record) => return self.record(record),
             Item::End(end) if end.records == self.received => self.ended = true,
             Item::End(end) => return Err(damaged(format!("it has {} records of {}", self.received, end.records))),
@@ -158,7 +171,8 @@ impl Receiver {
         }
         let emptied = |c: StoredCollection| {
             let vectors = c.vectors.iter().map(|(id, vector)| (*id, emptied(vector))).collect();
-            StoredCollection { image_count: 0, digest: Bytes::new(), thumbnail_bytes: 0, vectors, ..c }
+            let (digest, events_digest) = Default::default();
+            StoredCollection { image_count: 0, digest, events_digest, thumbnail_bytes: 0, vectors, ..c }
         };
         self.collections = start.collections.into_iter().map(|c| (c.uid, emptied(c))).collect();
         Ok(())

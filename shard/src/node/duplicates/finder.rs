@@ -69,6 +69,8 @@ impl<'a> Finder<'a> {
             v.model == BUILT_IN_NAME && v.state() == VectorState::Ready && !v.background && !v.regions
         };
         let default = header.vectors.iter().find(|vector| vector.name == header.default_vector);
+        // A projection has learned to ignore what tells pictures of one class apart.
+        let default = default.map(|own| omma_common::projection::source_of(own, &header.vectors).unwrap_or(own));
         let vector = header.vectors.iter().find(is_built_in).or(default).ok_or(StateError::VectorDropped)?.clone();
         let metadata = node.metadata.current();
         Ok(Self { collection: RemoteCollection { node, metadata, header, purpose, deadline }, vector })

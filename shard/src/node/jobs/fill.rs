@@ -1,4 +1,5 @@
-//! The step of a job that fills a named vector: all nodes encode some thumbnails, and one command stores the embeddings.
+//! The step of a job that fills a named vector: all nodes encode some thumbnails, and one command stores the embeddings. For a projection,
+//! this node derives them from stored ones.
 //!
 //! Each embedding names the record that it was computed from, so that an image that has changed meanwhile does not get it. The
 //! new record of such an image lies beyond the cursor.
@@ -12,12 +13,13 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::VectorId;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
+use omma_common::projection::source_of;
 use omma_proto::internal::v1::{CollectionEntry, EncodePictureRequest, PutRecord};
 use omma_proto::v1::{NamedVector, PutEffect};
 
 use super::{STEP_TIME, Step};
 use crate::group::state_machine::StateError;
-use crate::images::{Lacking, StoredThumbnail};
+use crate::images::{Lacking, FillInput};
 use crate::node::encoders::request_for;
 use crate::node::{blocking, vectors};
 use crate::runtime::cores;
@@ -47,22 +49,25 @@ impl Step<'_> {
         let (state, slots, cursor) = (self.shard.state.clone(), self.slots.clone(), self.part.cursor);
         let lacking = blocking(move || state.lacking(uid, vector, &slots, cursor, most)).await?;
         still_owns()?;
-        let Lacking { thumbnails, passed_over, cursor, is_end, total } = lacking;
+        let Lacking { inputs, passed_over, cursor, is_end, total } = lacking;
         let mut unusable = 0;
-        if !thumbnails.is_empty() {
+        if !inputs.is_empty() {
             // These hold if the step fails.
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
             self.node.check_can_store(self.shard, uid, Deadline::after(Duration::ZERO)).await?;
             let turn = self.turns.fills.acquire().await;
-            let embeddings = self.encode(&thumbnails, &filled).await;
+            let embeddings = match source_of(&filled, entry.collection.as_ref().map_or(&[], |collection| &collection.vectors)) {
+                Some(source) => self.project(&inputs, source, &filled).await?,
+                None => self.encode(&inputs, &filled).await,
+            };
             drop(turn);
-            unusable = self.store(vector, &thumbnails, embeddings).await?;
+            unusable = self.store(vector, &inputs, embeddings).await?;
         }
-        let left = total.saturating_sub(thumbnails.len() as u64) + unusable;
+        let left = total.saturating_sub(inputs.len() as u64) + unusable;
         let part = &mut *self.part;
         part.skipped_count = if is_end { left } else { left.min(part.skipped_count + passed_over + unusable) };
         // An image that was replaced meanwhile may lack the vector again. Only a further step can tell.
-        let is_certain = self.done_count + unusable == thumbnails.len() as u64;
+        let is_certain = self.done_count + unusable == inputs.len() as u64;
         (part.cursor, part.finished, part.remaining_count) = (cursor, is_end && is_certain, left - part.skipped_count);
         Ok(())
     }
@@ -84,29 +89,36 @@ impl Step<'_> {
     }
 
     /// The embedding of each thumbnail, or its error.
-    async fn encode(&self, thumbnails: &[StoredThumbnail], vector: &NamedVector) -> Vec<Result<Bytes, ApiError>> {
+    async fn encode(&self, inputs: &[FillInput], vector: &NamedVector) -> Vec<Result<Bytes, ApiError>> {
         // All end by the same deadline, so that the step does.
         let deadline = Deadline::after(ENCODE_TIMEOUT);
-        let encode = |(position, thumbnail): (usize, &StoredThumbnail)| {
-            let request = request_for(vector, thumbnail.jpeg.clone(), thumbnail.boxes.clone());
+        let encode = |(position, thumbnail): (usize, &FillInput)| {
+            let request = request_for(vector, thumbnail.bytes.clone(), thumbnail.boxes.clone());
             let request = EncodePictureRequest { background: true, ..request };
             async move { (position, self.node.encode_anywhere(request, deadline).await) }
         };
-        let calls: Vec<_> = thumbnails.iter().enumerate().map(encode).collect();
+        let calls: Vec<_> = inputs.iter().enumerate().map(encode).collect();
         let by_position: BTreeMap<_, _> =
             futures::stream::iter(calls).buffer_unordered(self.in_flight()).collect().await;
         by_position.into_values().collect()
+    }
+
+    /// The projection of each input.
+    async fn project(&self, inputs: &[FillInput], source: &NamedVector, vector: &NamedVector) -> Result<Vec<Result<Bytes, ApiError>>, ApiError> {
+        let matrix = self.node.models.projections.get(&vector.projection.clone().unwrap_or_default()).await?;
+        let (inputs, dimension) = (inputs.to_vec(), source.vector_space.as_ref().map_or(0, |space| space.dimension as usize));
+        Ok(blocking(move || inputs.iter().map(|input| matrix.apply(&input.bytes, dimension)).collect()).await)
     }
 
     /// Stores the embeddings that there are. Returns the number of unusable thumbnails, or the first other error.
     async fn store(
         &mut self,
         vector: VectorId,
-        thumbnails: &[StoredThumbnail],
+        inputs: &[FillInput],
         embeddings: Vec<Result<Bytes, ApiError>>,
     ) -> Result<u64, ApiError> {
         let (mut records, mut unusable, mut failure) = (Vec::new(), 0, None);
-        for (StoredThumbnail { id, key, .. }, embedding) in thumbnails.iter().zip(embeddings) {
+        for (FillInput { id, key, .. }, embedding) in inputs.iter().zip(embeddings) {
             match embedding {
                 Ok(embedding) => {
                     let (id, embeddings) = (id.clone(), [(vector, embedding)].into());
@@ -123,7 +135,9 @@ impl Step<'_> {
             }
         }
         if !records.is_empty() {
-            let (effects, index) = vectors::put(self.shard, &self.collection(vector)?.0, records).await?;
+            let (entry, _) = self.collection(vector)?;
+            let records = self.node.finish_records(records, &entry.collection.clone().unwrap_or_default().vectors).await?;
+            let (effects, index) = vectors::put(self.shard, &entry, records).await?;
             self.done_count = effects.iter().filter(|effect| **effect == PutEffect::Replaced as i32).count() as u64;
             self.part.applied_index = index;
         }

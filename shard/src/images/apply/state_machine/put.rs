@@ -8,7 +8,7 @@ use omma_common::ids::VectorId;
 use omma_common::regions;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredRecord, StoredVector, VectorSet,
+    EventPlace, ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredEvent, StoredRecord, StoredVector, SubscriptionMatch, VectorSet,
 };
 use omma_proto::v1::PutEffect;
 
@@ -47,10 +47,18 @@ impl PendingChanges<'_> {
         if vectors.last_id < self.collection_mut(uid).last_vector_id {
             return Ok(refused(ImageRefusal::StaleVectors));
         }
+        if let Some(compared) = put.last_subscription_id {
+            let known = &mut self.collection_mut(uid).last_subscription_id;
+            if compared < *known {
+                return Ok(refused(ImageRefusal::StaleVectors));
+            }
+            *known = compared;
+        }
         let mut effects = Vec::with_capacity(put.records.len());
         let expiry = Expiry { attribute: put.expiry_attribute, until: create_time::timestamp(put.put_micros) };
-        for (position, record) in put.records.into_iter().enumerate() {
-            let key = keys::record_key(index, position);
+        for (position, mut record) in put.records.into_iter().enumerate() {
+            let (key, matches) = (keys::record_key(index, position), std::mem::take(&mut record.matches));
+            let image_id = if matches.is_empty() { String::new() } else { record.id.clone() };
             // Times a microsecond apart keep the images of a request in order.
             let now = if put.put_micros == 0 { 0 } else { put.put_micros.saturating_add(position as i64) };
             let effect = match &record.expected_etag {
@@ -59,6 +67,11 @@ impl PendingChanges<'_> {
                 _ if record.amends => self.amend(uid, key, record, &expiry)?,
                 _ => self.put_record(uid, key, record, now)?,
             };
+            let is_stored = matches!(effect, PutEffect::Created | PutEffect::Replaced);
+            for SubscriptionMatch { subscription_id, score, r#box } in matches.into_iter().filter(|_| is_stored) {
+                let (place, image_id) = (Some(EventPlace { subscription_id, origin: put.group_id, key }), image_id.clone());
+                self.add_event(uid, StoredEvent { place, image_id, score, r#box, put_micros: now, forgotten_key: 0 });
+            }
             effects.push(effect as i32);
         }
         Ok(ImageOutcome { effects, ..ImageOutcome::default() })
@@ -84,7 +97,9 @@ impl PendingChanges<'_> {
         let (has_picture, had_none) = (!record.content_digest.is_empty(), old.stored.content_digest.is_empty());
         let is_same_picture = record.content_digest == old.stored.content_digest;
         // Nothing says that an image's first picture is another one, and no model could bring supplied embeddings back.
-        let is_kept = |id: &VectorId| match vectors.get(id).is_some_and(|vector| vector.is_supplied) {
+        // A projection shares the fate of its source.
+        let source = |id: &VectorId| vectors.get(id).and_then(|own| vectors.get(&own.source_id).or(Some(own)));
+        let is_kept = |id: &VectorId| match source(id).is_some_and(|vector| vector.is_supplied) {
             true => has_picture && (is_same_picture || had_none),
             false => has_picture && is_same_picture && !record.reencoded,
         };

@@ -76,5 +76,6 @@ impl PendingChanges<'_> {
 
 /// The vector without its count and its digest.
 pub(in crate::images) fn emptied(vector: &StoredVector) -> StoredVector {
-    StoredVector { dimension: vector.dimension, is_supplied: vector.is_supplied, ..StoredVector::default() }
+    let StoredVector { dimension, is_supplied, source_id, .. } = *vector;
+    StoredVector { dimension, is_supplied, source_id, ..StoredVector::default() }
 }

@@ -1,0 +1,109 @@
+//! `omma learn`: tunes the search of a collection to its labels.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use omma_client::proto::{LearnVectorRequest, LearnVectorResponse, LearningMethod, Quality};
+use omma_common::limits::MAX_LABELS;
+use serde_json::json;
+
+use super::Context;
+use crate::args::InCollection;
+use crate::exit::CliError;
+use crate::job_progress::{follow, outcome};
+use crate::output::note;
+use crate::table::Table;
+use crate::text::count;
+
+#[derive(Debug, Args)]
+pub(crate) struct LearnArgs {
+    /// A CSV file with an image's id and its label in each line, as for `omma eval`.
+    #[arg(value_name = "LABELS", required_unless_present = "label")]
+    file: Option<PathBuf>,
+    /// Take the labels from this attribute, such as a product number.
+    #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "file")]
+    label: Option<String>,
+    #[command(flatten)]
+    within: InCollection,
+    /// The collection's model or vector to learn from; its default if left out.
+    #[arg(long = "model", visible_alias = "vector", value_name = "NAME")]
+    source: Option<String>,
+    /// Name of the new vector; "learned" if left out.
+    #[arg(long = "as", value_name = "NAME")]
+    name: Option<String>,
+    /// The collection will never have other classes than the labels name. That allows a method which is better for these,
+    /// and worse for others.
+    #[arg(long)]
+    all_classes: bool,
+    /// Only show what it would gain.
+    #[arg(long)]
+    dry_run: bool,
+    /// Return as soon as the job has started; `omma jobs` shows how far it is.
+    #[arg(long)]
+    no_wait: bool,
+}
+
+pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliError> {
+    let request = LearnVectorRequest {
+        collection: args.within.collection,
+        labels: args.file.as_deref().map(read_labels).transpose()?.unwrap_or_default(),
+        label_attribute: args.label.unwrap_or_default(),
+        source: args.source.unwrap_or_default(),
+        name: args.name.unwrap_or_default(),
+        all_classes: args.all_classes,
+        dry_run: args.dry_run,
+        request_id: String::new(),
+    };
+    let omma = context.connect().await?;
+    let learned = omma.learn_vector(request).await?;
+    context.output.say(report(&learned))?;
+    let last = match learned.job_id {
+        0 => "Nothing was added.".to_owned(),
+        id if args.no_wait => format!("Job {id} fills {}. `omma jobs wait {id}` follows it.", learned.vector),
+        id => outcome(&omma, &follow(&omma, id).await?).await?,
+    };
+    context.output.result(|| json!(learned), || last)
+}
+
+/// An even share of the labels, if there are more than a request takes.
+fn read_labels(path: &Path) -> Result<BTreeMap<String, String>, CliError> {
+    let all = crate::eval::read_labels(path)?;
+    let step = all.len().div_ceil(MAX_LABELS).max(1);
+    if step > 1 {
+        note(format!("Taking one of each {step} labels: more would gain little."));
+    }
+    Ok(all.into_iter().step_by(step).collect())
+}
+
+fn report(learned: &LearnVectorResponse) -> String {
+    let (images, classes) = (count(learned.image_count.into(), "image", "images"), count(learned.class_count.into(), "class", "classes"));
+    let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.source);
+    if let Some(first) = learned.unknown_ids.first() {
+        out += &format!("Left out {} of no image, such as {first}.\n", count(learned.unknown_count.into(), "id", "ids"));
+    }
+    if learned.single_count > 0 {
+        out += &format!("Left out {} with only one image.\n", count(learned.single_count.into(), "class", "classes"));
+    }
+    let mut table = Table::new(&["", ">known classes: precision@1", ">mAP", ">new classes: precision@1", ">mAP"]);
+    let cells = |quality: Option<Quality>| match quality {
+        Some(own) => [own.precision, own.mean_average_precision].map(|share| format!("{share:.3}")),
+        None => ["-", "-"].map(str::to_owned),
+    };
+    for trial in &learned.trials {
+        table.row([name(trial.method()).to_owned()].into_iter().chain(cells(trial.known_classes)).chain(cells(trial.new_classes)));
+    }
+    let choice = match learned.method() {
+        LearningMethod::Whitening | LearningMethod::Lda => format!("The choice is {}.", name(learned.method())),
+        _ => "No method is clearly better without being worse for new classes.".to_owned(),
+    };
+    format!("{out}\nOn images that were held back:\n{}\n{choice}", table.render())
+}
+
+fn name(method: LearningMethod) -> &'static str {
+    match method {
+        LearningMethod::Whitening => "whitening",
+        LearningMethod::Lda => "LDA",
+        LearningMethod::None | LearningMethod::Unspecified => "as it is",
+    }
+}

@@ -1,0 +1,39 @@
+//! What a coordinator learns from embeddings. Pure, and too slow for an async worker.
+//!
+//! | | from | |
+//! |---|---|---|
+//! | [`learn`] | labels | a projection, if one does better in a trial |
+//! | [`interests`] | likes | clusters, and their turns among the hits |
+//! | [`diverse`] | candidates | hits that differ from each other |
+//!
+//! All embeddings of a call have unit length, finite numbers and the same dimension.
+
+#![forbid(unsafe_code)]
+
+mod diversity;
+mod fit;
+mod interests;
+mod quality;
+#[cfg(test)]
+mod tests;
+mod trial;
+
+pub use diversity::diverse;
+pub use fit::Method;
+pub use interests::{Interest, interests, nearest, turns};
+pub use quality::Quality;
+pub use trial::{Chosen, Learned, MIN_CLASSES, MIN_IMAGES, Trial, learn};
+
+/// Embeddings as columns.
+type Matrix = nalgebra::DMatrix<f32>;
+
+fn columns<E: AsRef<[f32]>>(embeddings: &[E]) -> Matrix {
+    let dimension = embeddings.first().map_or(0, |first| first.as_ref().len());
+    Matrix::from_iterator(dimension, embeddings.len(), embeddings.iter().flat_map(AsRef::as_ref).copied())
+}
+
+/// The inner product of each column of `a` (rows of the result) with each one of `b`.
+fn products(a: &Matrix, b: &Matrix) -> Matrix {
+    // `tr_mul` takes no advantage of the caches.
+    a.transpose() * b
+}

@@ -1,0 +1,173 @@
+//! Recommends images: clusters the likes into interests, searches for each of them, and lets them take turns.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use omma_common::duplicates::marks;
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::MAX_IDS;
+use omma_common::vector::{normalise, to_bytes};
+use omma_learn::{Interest, nearest};
+use omma_proto::internal::v1::{Calibration, VectorQuery};
+use omma_proto::v1 as pb;
+
+use super::mixture::{self, Term};
+use super::search::search_groups;
+use super::{compute, diversity, filter, get, validate};
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::router::GroupReader;
+use crate::scatter::merge::{EncodedQuery, RequestOptions};
+
+/// Most interests, each of which is a search.
+const MAX_INTERESTS: usize = 16;
+/// The weight of an interest's dislikes, if that of its likes is 1.
+const DISLIKE_WEIGHT: f32 = 0.5;
+
+/// Images, and the embedding of each.
+#[derive(Default)]
+struct Embedded {
+    ids: Vec<String>,
+    embeddings: Vec<Vec<f32>>,
+}
+
+pub(super) async fn recommend(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::RecommendRequest>,
+) -> Result<pb::RecommendResponse, ApiError> {
+    let (begun, freshness) = (Instant::now(), validate::freshness(request.consistency, &request.session_tokens)?);
+    let (common, vector) = checked(&context, &collection, &request)?;
+    let options = RequestOptions { begun, freshness, allow_partial: false, include_attributes: request.include_attributes };
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &options.freshness };
+    let (likes, dislikes, unknown_ids) = read_history(reader, vector, &request).await?;
+    let calibration = context.cluster().traits(vector).and_then(|traits| traits.calibration).unwrap_or_default();
+    let (vector_id, likes) = (vector.id, Arc::new(likes));
+    let (clustered, k) = (likes.clone(), common.k);
+    let (interests, queries) = compute(move || plan(&clustered, &dislikes, vector_id, calibration, &common)).await?;
+    let candidates: Vec<_> = queries.iter().map(diversity::widened).collect();
+    let mut found = Box::pin(search_groups(reader, &candidates, &options)).await?;
+    for (query, answer) in queries.iter().zip(&mut found) {
+        Box::pin(diversity::choose(reader, query, &mut answer.hits)).await?;
+    }
+    let unseen_count = found.first().map_or(0, |answer| answer.unseen_count);
+    let seen = request.likes.iter().chain(&request.dislikes).cloned().collect();
+    let hits = take_turns(&interests, found.into_iter().map(|answer| answer.hits).collect(), seen, k);
+    let hits = Box::pin(explained(reader, vector, &likes, hits)).await?;
+    Ok(pb::RecommendResponse { hits, unknown_ids, vector: vector.name.clone(), unseen_count })
+}
+
+/// What the searches of all interests have in common, and their vector.
+fn checked<'a>(
+    context: &Context,
+    collection: &'a Collection,
+    request: &pb::RecommendRequest,
+) -> Result<(EncodedQuery, &'a pb::NamedVector), ApiError> {
+    validate::count("likes", request.likes.len(), "ids", MAX_IDS)?;
+    validate::at_most("dislikes", ["and likes have", "entries"], request.likes.len() + request.dislikes.len(), "ids", MAX_IDS)?;
+    for (field, ids) in [("likes", &request.likes), ("dislikes", &request.dislikes)] {
+        ids.iter().enumerate().try_for_each(|(i, id)| validate::image_id(&format!("{field}[{i}]"), id))?;
+    }
+    let liked: HashSet<&String> = request.likes.iter().collect();
+    if let Some(i) = request.dislikes.iter().position(|id| liked.contains(id)) {
+        return Err(ApiError::field(format!("dislikes[{i}]"), "is among the likes, too"));
+    }
+    let name = if request.vector.is_empty() { &collection.entry.default_vector } else { &request.vector };
+    let vector = collection.whole_vector("vector", name)?;
+    let query = EncodedQuery {
+        k: validate::k("k", request.k, &context.coordinator.limits)?,
+        filter: filter::read("filter", request.filter.as_ref())?,
+        diversity: validate::diversity("diversity", request.diversity)?,
+        by: request.distinct.then(|| pb::GroupBy { attribute: marks::GROUP.to_owned(), max_hits: 1 }),
+        names: vec![vector.name.clone()],
+        ..EncodedQuery::default()
+    };
+    Ok((query, vector))
+}
+
+/// The likes, the dislikes, and the ids that are neither because they have no embedding.
+async fn read_history(
+    reader: GroupReader<'_>,
+    vector: &pb::NamedVector,
+    request: &pb::RecommendRequest,
+) -> Result<(Embedded, Embedded, Vec<String>), ApiError> {
+    let all: BTreeSet<&String> = request.likes.iter().chain(&request.dislikes).collect();
+    let mut known = get::embeddings(reader, vector, all.iter().copied().cloned().collect()).await?;
+    let unknown = all.into_iter().filter(|id| !known.contains_key(*id)).cloned().collect();
+    let [likes, dislikes] = [&request.likes, &request.dislikes].map(|ids| {
+        let (ids, embeddings) = ids.iter().filter_map(|id| known.remove_entry(id)).unzip();
+        Embedded { ids, embeddings }
+    });
+    if likes.ids.is_empty() {
+        let text = format!("none of the likes is an image with the vector {:?}, not even {:?}", vector.name, request.likes[0]);
+        return Err(ApiError::new(Reason::ImageNotFound, text));
+    }
+    Ok((likes, dislikes, unknown))
+}
+
+/// The interests, and the query of each. Pure.
+fn plan(
+    likes: &Embedded,
+    dislikes: &Embedded,
+    vector_id: u32,
+    calibration: Calibration,
+    common: &EncodedQuery,
+) -> (Vec<Interest>, Vec<EncodedQuery>) {
+    let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
+    let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(common.k), scale.map(|scale| scale.alike));
+    let term = |mut embedding: Vec<f32>, weight| {
+        normalise(&mut embedding, dimension).ok().map(|()| Term { embedding, weight, is_text: false })
+    };
+    // A dislike that resembles no like says nothing about them.
+    let is_related = |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.alike);
+    let nearest_like = |dislike: &Vec<f32>| nearest(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
+    let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
+    let query = |interest: &Interest| {
+        let (mut avoided, mut without) = (vec![0.0; dimension], Vec::from_iter(interest.likes.iter().map(|at| likes.ids[*at].clone())));
+        for at in (0..nearest_likes.len()).filter(|at| nearest_likes[*at].is_some_and(|(like, _)| interest.likes.contains(&like))) {
+            avoided.iter_mut().zip(&dislikes.embeddings[at]).for_each(|(sum, number)| *sum += number);
+            without.push(dislikes.ids[at].clone());
+        }
+        let terms = Vec::from_iter(term(interest.sum.clone(), 1.0).into_iter().chain(term(avoided, -DISLIKE_WEIGHT)));
+        let first = || (likes.embeddings[interest.likes[0]].clone(), scale);
+        let (embedding, scale) = mixture::sum(&terms, calibration, dimension).unwrap_or_else(first);
+        let vectors = vec![VectorQuery { vector_id, embedding: to_bytes(&embedding), weight: 1.0, ..Default::default() }];
+        // Its hits may be the likes of other interests.
+        let k = common.k + (likes.ids.len() + dislikes.ids.len() - without.len()).min(common.k);
+        EncodedQuery { vectors, scale, without, k: k.min(MAX_IDS), ..common.clone() }
+    };
+    let queries = interests.iter().map(query).collect();
+    (interests, queries)
+}
+
+/// Up to `k` of the hits that were `found` for each interest, without those that were `seen`. Each comes with its interest.
+fn take_turns(interests: &[Interest], found: Vec<Vec<pb::Hit>>, mut seen: HashSet<String>, k: usize) -> Vec<(&Interest, pb::Hit)> {
+    let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
+    let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
+    for turn in omma_learn::turns(&weights) {
+        if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
+            break;
+        }
+        hits.extend(left[turn].find(|hit| seen.insert(hit.id.clone())).map(|hit| (&interests[turn], hit)));
+    }
+    hits
+}
+
+/// Names the like of its interest that each hit is nearest to.
+async fn explained(
+    reader: GroupReader<'_>,
+    vector: &pb::NamedVector,
+    likes: &Arc<Embedded>,
+    hits: Vec<(&Interest, pb::Hit)>,
+) -> Result<Vec<pb::Hit>, ApiError> {
+    let unclear = hits.iter().filter(|(interest, _)| interest.likes.len() > 1).map(|(_, hit)| hit.id.clone());
+    let embeddings: HashMap<_, _> = get::embeddings(reader, vector, unclear.collect()).await?;
+    let (likes, hits) = (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
+    let explain = move |(own, hit): (Vec<usize>, pb::Hit)| {
+        let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
+        let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);
+        pb::Hit { because_of: likes.ids[own[best]].clone(), ..hit }
+    };
+    compute(move || hits.into_iter().map(explain).collect()).await
+}

@@ -1,0 +1,48 @@
+//! Tells a group of a new subscription, and returns its events.
+
+use omma_common::deadline::Deadline;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::*;
+
+use super::search::ResponseBudget;
+use super::{ApiResult, BudgetedResult, ShardApi, errors};
+use crate::group::Barrier;
+use crate::images::command::vector_set;
+use crate::node::blocking;
+
+impl ShardApi {
+    pub(super) async fn announce(
+        &self,
+        request: AnnounceSubscriptionRequest,
+        deadline: Deadline,
+    ) -> ApiResult<AnnounceSubscriptionResponse> {
+        let (shard, header) = self.local_replica(request.header)?;
+        let uid = header.collection_uid;
+        // A group that knows of more than the metadata would refuse all puts.
+        let watchlist = self.node.watchlist(uid, request.subscription_id, deadline).await?;
+        let put = PutRecords {
+            vectors: Some(vector_set(&header.vectors, header.last_vector_id)),
+            quantization: header.quantization,
+            last_subscription_id: Some(watchlist.last_id),
+            ..PutRecords::default()
+        };
+        shard.propose("", uid, Command::Put(put), deadline).await?;
+        Ok(AnnounceSubscriptionResponse {})
+    }
+
+    pub(super) async fn events(
+        &self,
+        request: ListGroupEventsRequest,
+        deadline: Deadline,
+    ) -> BudgetedResult<ListGroupEventsResponse> {
+        let ListGroupEventsRequest { header, after, count, client } = request;
+        let after = after.ok_or_else(|| errors::missing("after"))?;
+        let read = self.begin_read(header, Some(Barrier::Linearizable), client, deadline).await?;
+        blocking(move || {
+            let (found, mut budget) = (read.state.events(&after, count as usize)?, ResponseBudget::new(&read.node, client));
+            budget.take(&found)?;
+            Ok(budget.attach_to(found))
+        })
+        .await
+    }
+}
