@@ -8,8 +8,8 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::args::Global;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, learn, list, model, recommend, search, serve,
-    status, subscription,
+    Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, learn, list, model,
+    recommend, search, serve, status, subscription,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::Output;

@@ -152,7 +152,9 @@ impl Omma {
 
     pub(crate) fn subscriptions(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
         let most = self.settings.max_message_bytes;
-        SubscriptionServiceClient::new(self.link.clone()).max_decoding_message_size(most).max_encoding_message_size(most)
+        SubscriptionServiceClient::new(self.link.clone())
+            .max_decoding_message_size(most)
+            .max_encoding_message_size(most)
     }
 
     /// The deadline of each call.

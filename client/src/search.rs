@@ -1,6 +1,8 @@
 //! Searches.
 
-use omma_proto::v1::{BatchSearchRequest, Consistency, Query, RecommendRequest, RecommendResponse, SearchRequest, SearchResponse};
+use omma_proto::v1::{
+    BatchSearchRequest, Consistency, Query, RecommendRequest, RecommendResponse, SearchRequest, SearchResponse,
+};
 
 use crate::call::Omma;
 use crate::error::ClientError;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::{Stream, stream};
 use omma_proto::v1::{
-    CreateSubscriptionRequest, DeleteSubscriptionRequest, ListEventsRequest, ListEventsResponse, ListSubscriptionsRequest,
-    Subscription,
+    CreateSubscriptionRequest, DeleteSubscriptionRequest, ListEventsRequest, ListEventsResponse,
+    ListSubscriptionsRequest, Subscription,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -46,7 +46,10 @@ impl Omma {
 
     /// The pages of events from that of `request` on, without an end; some are empty. It goes on if a server restarts within the
     /// deadline of one call, and ends after an error.
-    pub fn follow_events(&self, request: ListEventsRequest) -> impl Stream<Item = Result<ListEventsResponse, ClientError>> + use<> {
+    pub fn follow_events(
+        &self,
+        request: ListEventsRequest,
+    ) -> impl Stream<Item = Result<ListEventsResponse, ClientError>> + use<> {
         let (omma, wait) = (self.patient(), MAX_WAIT.min(self.timeout() / 2).try_into().ok());
         stream::try_unfold((omma, request), move |(omma, request)| async move {
             let page = omma.list_events(request.clone()).await?;

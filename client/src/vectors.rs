@@ -1,14 +1,12 @@
 //! The named vectors of a collection.
 
-use std::time::Duration;
-
-use omma_proto::v1::{AddVectorRequest, AddVectorResponse, Collection, DropVectorRequest, GetProjectionRequest, LearnVectorRequest, LearnVectorResponse, NewVector, Projection};
+use omma_proto::v1::{
+    AddVectorRequest, AddVectorResponse, Collection, DropVectorRequest, GetProjectionRequest, LearnVectorRequest,
+    LearnVectorResponse, NewVector, Projection,
+};
 
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
-
-/// Learning gets so much time at least.
-const LEARNING_TIME: Duration = Duration::from_secs(120);
 
 impl Omma {
     /// Adds a named vector. If it has a model, the answer names the job that fills it: see [`Omma::wait_for_job`]. For a
@@ -24,7 +22,7 @@ impl Omma {
     pub async fn learn_vector(&self, request: LearnVectorRequest) -> Result<LearnVectorResponse, ClientError> {
         let request = LearnVectorRequest { request_id: new_request_id(), ..request };
         let send = |request| async move { self.collections().learn_vector(request).await };
-        self.with_timeout(self.timeout().max(LEARNING_TIME)).call("LearnVector", request, send).await
+        self.call("LearnVector", request, send).await
     }
 
     /// The projection of a named vector, with its numbers.

@@ -15,6 +15,7 @@ use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::search_service_client::SearchServiceClient;
+use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
 use omma_proto::v1::*;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -123,6 +124,11 @@ impl Client {
     /// Generated client.
     pub fn cluster(&self) -> ClusterServiceClient<Link> {
         ClusterServiceClient::new(self.link())
+    }
+
+    /// Generated client.
+    pub fn subscriptions(&self) -> SubscriptionServiceClient<Link> {
+        SubscriptionServiceClient::new(self.link())
     }
 
     /// State of the cluster.

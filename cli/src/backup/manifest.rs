@@ -77,7 +77,7 @@ pub(crate) struct ClusterManifest {
 }
 
 /// The manifest of a finished backup.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(untagged, expecting = "it is not the manifest of a backup")]
 pub(crate) enum Finished {
     Collection(Manifest),

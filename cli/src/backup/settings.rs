@@ -46,7 +46,8 @@ pub(super) struct Vector {
 
 impl Vector {
     fn of(vector: NamedVector) -> Self {
-        let NamedVector { name, id, vector_space, model, background, regions, projection, state: _, image_count: _ } = vector;
+        let NamedVector { name, id, vector_space, model, background, regions, projection, state: _, image_count: _ } =
+            vector;
         let VectorSpace { id: vector_space, dimension } = vector_space.unwrap_or_default();
         Self { name, id, vector_space, dimension, model, background, regions, projection }
     }

@@ -111,9 +111,14 @@ async fn set_default(omma: &Omma, into: &Collection, settings: &Settings) -> Res
 pub(super) async fn fill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let (collection, mut jobs) = (omma.get_collection(name).await?, Vec::new());
     for vector in &collection.vectors {
-        if !is_supplied(vector) && vector.image_count() < source_of(vector, &collection.vectors).map_or(collection.image_count(), NamedVector::image_count) {
-            let NamedVector { name: own_name, model, background, vector_space, regions, projection, .. } = vector.clone();
-            let projection = if projection.is_some() { Some(omma.get_projection(name, &own_name).await?) } else { None };
+        if !is_supplied(vector)
+            && vector.image_count()
+                < source_of(vector, &collection.vectors).map_or(collection.image_count(), NamedVector::image_count)
+        {
+            let NamedVector { name: own_name, model, background, vector_space, regions, projection, .. } =
+                vector.clone();
+            let projection =
+                if projection.is_some() { Some(omma.get_projection(name, &own_name).await?) } else { None };
             let again = NewVector { name: own_name, model, background, vector_space, regions, projection };
             jobs.push((vector.name.clone(), omma.add_vector(name, again).await?.job_id));
         }

@@ -20,7 +20,16 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
         let attributes = json!(hit.attributes).to_string();
         let mut cells = vec![(i + 1).to_string(), format!("{:.4}", hit.score)];
         cells.extend(hit.relevance.map(|relevance| format!("{relevance:.2}")));
-        cells.extend([Some(hit.id.clone()), has_likes.then(|| hit.because_of.clone()), has_boxes.then(|| place(hit)), Some(attributes)].into_iter().flatten());
+        cells.extend(
+            [
+                Some(hit.id.clone()),
+                has_likes.then(|| hit.because_of.clone()),
+                has_boxes.then(|| place(hit)),
+                Some(attributes),
+            ]
+            .into_iter()
+            .flatten(),
+        );
         table.row(cells);
     }
     table.render()

@@ -1,7 +1,7 @@
 //! `omma learn`: tunes the search of a collection to its labels.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
 
 use clap::Args;
 use omma_client::proto::{LearnVectorRequest, LearnVectorResponse, LearningMethod, Quality};
@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::Context;
 use crate::args::InCollection;
+use crate::eval::read_labels;
 use crate::exit::CliError;
 use crate::job_progress::{follow, outcome};
 use crate::output::note;
@@ -18,12 +19,16 @@ use crate::text::count;
 
 #[derive(Debug, Args)]
 pub(crate) struct LearnArgs {
-    /// A CSV file with an image's id and its label in each line, as for `omma eval`.
+    /// Table with an image's id or file name and its class in each line, as spreadsheets save it.
     #[arg(value_name = "LABELS", required_unless_present = "label")]
     file: Option<PathBuf>,
-    /// Take the labels from this attribute, such as a product number.
-    #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "file")]
+    /// The table's column with the class; if left out, the one called label, class or category. Without a table: the attribute,
+    /// such as a product number.
+    #[arg(long, value_name = "NAME")]
     label: Option<String>,
+    /// Prefix that `omma index --prefix` has added to the table's file names.
+    #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
+    prefix: String,
     #[command(flatten)]
     within: InCollection,
     /// The collection's model or vector to learn from; its default if left out.
@@ -45,10 +50,14 @@ pub(crate) struct LearnArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliError> {
+    let (labels, label_attribute) = match args.file {
+        Some(path) => (at_most_enough(read_labels(path, args.label, &args.prefix).await?), String::new()),
+        None => (BTreeMap::new(), args.label.unwrap_or_default()),
+    };
     let request = LearnVectorRequest {
         collection: args.within.collection,
-        labels: args.file.as_deref().map(read_labels).transpose()?.unwrap_or_default(),
-        label_attribute: args.label.unwrap_or_default(),
+        labels,
+        label_attribute,
         source: args.source.unwrap_or_default(),
         name: args.name.unwrap_or_default(),
         all_classes: args.all_classes,
@@ -66,21 +75,26 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     context.output.result(|| json!(learned), || last)
 }
 
-/// An even share of the labels, if there are more than a request takes.
-fn read_labels(path: &Path) -> Result<BTreeMap<String, String>, CliError> {
-    let all = crate::eval::read_labels(path)?;
-    let step = all.len().div_ceil(MAX_LABELS).max(1);
+/// Some of each class, if there are more labels than a request takes.
+fn at_most_enough(all: HashMap<String, String>) -> BTreeMap<String, String> {
+    /// Images of a class that stay together, so that small classes are not torn into single images.
+    const RUN: usize = 10;
+    let step = all.len().div_ceil(MAX_LABELS - RUN).max(1);
     if step > 1 {
         note(format!("Taking one of each {step} labels: more would gain little."));
     }
-    Ok(all.into_iter().step_by(step).collect())
+    let mut by_class = Vec::from_iter(all);
+    by_class.sort_by(|a, b| (&a.1, &a.0).cmp(&(&b.1, &b.0)));
+    by_class.chunks(RUN).step_by(step).flatten().cloned().collect()
 }
 
 fn report(learned: &LearnVectorResponse) -> String {
-    let (images, classes) = (count(learned.image_count.into(), "image", "images"), count(learned.class_count.into(), "class", "classes"));
+    let (images, classes) =
+        (count(learned.image_count.into(), "image", "images"), count(learned.class_count.into(), "class", "classes"));
     let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.source);
     if let Some(first) = learned.unknown_ids.first() {
-        out += &format!("Left out {} of no image, such as {first}.\n", count(learned.unknown_count.into(), "id", "ids"));
+        out +=
+            &format!("Left out {} of no image, such as {first}.\n", count(learned.unknown_count.into(), "id", "ids"));
     }
     if learned.single_count > 0 {
         out += &format!("Left out {} with only one image.\n", count(learned.single_count.into(), "class", "classes"));
@@ -91,7 +105,12 @@ fn report(learned: &LearnVectorResponse) -> String {
         None => ["-", "-"].map(str::to_owned),
     };
     for trial in &learned.trials {
-        table.row([name(trial.method()).to_owned()].into_iter().chain(cells(trial.known_classes)).chain(cells(trial.new_classes)));
+        table.row(
+            [name(trial.method()).to_owned()]
+                .into_iter()
+                .chain(cells(trial.known_classes))
+                .chain(cells(trial.new_classes)),
+        );
     }
     let choice = match learned.method() {
         LearningMethod::Whitening | LearningMethod::Lda => format!("The choice is {}.", name(learned.method())),

@@ -74,7 +74,11 @@ async fn with_lines(mut ids: Vec<String>, file: Option<&Path>) -> Result<Vec<Str
 }
 
 fn human(answer: &RecommendResponse) -> String {
-    let mut out = if answer.hits.is_empty() { "No other image is left to recommend.\n".to_owned() } else { hit_table(&answer.hits) };
+    let mut out = if answer.hits.is_empty() {
+        "No other image is left to recommend.\n".to_owned()
+    } else {
+        hit_table(&answer.hits)
+    };
     if let Some(first) = answer.unknown_ids.first() {
         let unknown = count(answer.unknown_ids.len() as u64, "id", "ids");
         out += &format!("\nIgnored {unknown} of no image that {} has seen, such as {first}.\n", answer.vector);

@@ -99,12 +99,14 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
             let created = omma.create_subscription(request(*args).await?).await?;
             let (name, least) = (&created.name, created.min_score);
             let next = format!("`omma subscription follow {name} -c {collection}` prints them");
-            let text = || format!("From now on, images with a score of {least:.3} or more are events of {name}. {next}.");
+            let text =
+                || format!("From now on, images with a score of {least:.3} or more are events of {name}. {next}.");
             context.output.result(|| json!(created), text)
         }
         SubscriptionCommand::List(within) => {
             let all = omma.list_subscriptions(&within.collection).await?;
-            let text = || if all.is_empty() { format!("{} has no subscriptions.", within.collection) } else { table(&all) };
+            let text =
+                || if all.is_empty() { format!("{} has no subscriptions.", within.collection) } else { table(&all) };
             context.output.result(|| json!({ "subscriptions": all }), text)
         }
         SubscriptionCommand::Follow(args) => follow(&omma, args).await,
@@ -118,7 +120,9 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
 
 async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError> {
     let picture = match &args.picture {
-        Some(path) => scale_to_fit(tokio::fs::read(path).await.map_err(CliError::reading(path))?.into(), &Limits::default()),
+        Some(path) => {
+            scale_to_fit(tokio::fs::read(path).await.map_err(CliError::reading(path))?.into(), &Limits::default())
+        }
         None => Default::default(),
     };
     Ok(CreateSubscriptionRequest {

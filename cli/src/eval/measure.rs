@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 /// The class of each image, by its id.
-pub(super) type Labels = HashMap<String, String>;
+pub(crate) type Labels = HashMap<String, String>;
 
 /// Quality of one ranking, or the mean of several. All values are from 0 to 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]

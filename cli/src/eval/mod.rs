@@ -72,9 +72,7 @@ pub(crate) struct EvalArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliError> {
-    let (path, label) = (args.labels.clone(), args.label.clone());
-    let read = move || read_column(&path, label.as_deref(), &CLASS_COLUMNS);
-    let labels = by_id(blocking("reading the table", read).await?.map_err(CliError::Usage)?, &args.prefix);
+    let labels = read_labels(args.labels.clone(), args.label.clone(), &args.prefix).await?;
     let (k, queries) = (args.k as usize, args.queries as usize);
     let (sides, mut outcomes) = (sides(context, &args).await?, Vec::new());
     for (place, side) in sides.iter().enumerate() {
@@ -157,6 +155,12 @@ async fn side(
         vectors: Vec::new(),
         name,
     })
+}
+
+/// The class of each id, from a `column` of the table in a file. `prefix` turns its file names into ids.
+pub(crate) async fn read_labels(path: PathBuf, column: Option<String>, prefix: &str) -> Result<Labels, CliError> {
+    let read = move || read_column(&path, column.as_deref(), &CLASS_COLUMNS);
+    Ok(by_id(blocking("reading the table", read).await?.map_err(CliError::Usage)?, prefix))
 }
 
 /// The class of each image by its id, which is its name in the table after the prefix.

@@ -24,7 +24,9 @@ from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
 from omma._sync._duplicates import CopiesIn, Duplicates
 from omma._sync._jobs import Jobs
+from omma._sync._learning import CollectionLearning
 from omma._sync._models import CollectionModels
+from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import OmmaError
 from omma.results import Hit, Hits, Image, Images, Job, Report
@@ -38,6 +40,7 @@ except PackageNotFoundError:
 __all__ = [
     "Client",
     "Collection",
+    "CollectionLearning",
     "CollectionModels",
     "CollectionWrites",
     "Consistency",
@@ -56,6 +59,7 @@ __all__ = [
     "Query",
     "Report",
     "Source",
+    "Subscriptions",
     "Where",
     "aio",
     "connect",

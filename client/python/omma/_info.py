@@ -38,12 +38,15 @@ class Model:
     """Number of images that it has seen. Present with `CollectionInfo.images`."""
     regions: bool = False
     """Whether these are the regions of the model with the same vector space. Searches by that one compare them, too."""
+    learned_from: str = ""
+    """If `CollectionLearning.learn` has added it: the model from whose embeddings its own are derived."""
 
     @staticmethod
     def _from_proto(v: pb.NamedVector) -> Model:
         space, images = v.vector_space, v.image_count if v.HasField("image_count") else None
-        ready = v.state == pb.VECTOR_STATE_READY
-        return Model(v.name, space.id, space.dimension, not v.model, ready, v.background, images, v.regions)
+        ready, source = v.state == pb.VECTOR_STATE_READY, v.projection.source
+        supplied = not (v.model or source)
+        return Model(v.name, space.id, space.dimension, supplied, ready, v.background, images, v.regions, source)
 
 
 @dataclass(frozen=True)

@@ -65,6 +65,7 @@ class Query(TypedDict, total=False):
     group_by: str
     group_size: int
     distinct: bool
+    diversity: float
     hidden: bool
     without_regions: bool
     accuracy: float
@@ -93,6 +94,7 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         if group_by
         else None,
         distinct=bool(options.get("distinct")),
+        diversity=options.get("diversity"),
         include_hidden=bool(options.get("hidden")),
         without_regions=bool(options.get("without_regions")),
         accuracy=options.get("accuracy"),

@@ -55,6 +55,7 @@ _ADVICE = {
     "VECTOR_NOT_FOUND": "info().models lists the models of a collection, and add_model(…) adds one",
     "VECTOR_IN_USE": "add another model and wait for it, or choose another default with update(default_model=…)",
     "MODEL_NOT_READY": "the nodes are still loading the model; try again shortly",
+    "SUBSCRIPTION_NOT_FOUND": "subscriptions.list() lists those of a collection",
     "JOB_NOT_FOUND": "list all with db.jobs.list()",
     "VECTOR_SPACE_MISMATCH": "send embeddings of the collection's own vector space, or use a collection for pictures",
     "NOT_CALIBRATED": "use min_score= instead, or give the model a calibration.json",
@@ -172,6 +173,7 @@ class NotFoundError(OmmaError, LookupError):
     """Something does not exist.
 
     - `IMAGE_NOT_FOUND`, `COLLECTION_NOT_FOUND`, `ALIAS_NOT_FOUND`, `JOB_NOT_FOUND`
+    - `SUBSCRIPTION_NOT_FOUND`: the collection has none of this name, or the cursor is of another one.
     - `VECTOR_NOT_FOUND`: the collection has no model of this name.
     - `MODEL_NOT_FOUND`: the cluster has no model of this name, and this machine has none to hand to it.
     - `NOT_FOUND`: the image has no thumbnail.
@@ -181,7 +183,7 @@ class NotFoundError(OmmaError, LookupError):
 class AlreadyExistsError(OmmaError):
     """The name is taken.
 
-    - `COLLECTION_EXISTS`
+    - `COLLECTION_EXISTS`, `SUBSCRIPTION_EXISTS`
     - `VECTOR_EXISTS`: the collection has another model of this name, or this model under another name.
     - `MODEL_EXISTS`: the cluster has another model of this name.
     """
@@ -195,7 +197,7 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
-    - `VECTOR_IN_USE`: the model is the default, and no other one is ready to take its place.
+    - `VECTOR_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
     - `JOB_ENDED`: the job is done or cancelled.
     """
@@ -233,7 +235,7 @@ class OverloadedError(OmmaError):
     - `DISK_FULL`: the disks of the server are nearly full.
     - `MEMORY_FULL`: the memory of a node is nearly full.
     - `MESSAGE_TOO_LARGE`: the request has too many bytes.
-    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, of aliases or of models.
+    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, aliases, models or subscriptions.
     """
 
 

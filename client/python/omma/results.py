@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeAlias, TypeVa
 from omma._boxes import Box, box_of
 from omma._copies import Copy, CopyKind, Duplicate, DuplicateCount, DuplicateGroup, Relation
 from omma._info import CollectionInfo, Job, Model, Node, Quantization, Status
+from omma._learned import Event, Learned, Method, Quality, Subscription
 from omma._proto import api_pb2 as pb
 from omma._values import Value, attributes_from_proto, from_proto, to_datetime
 
@@ -33,6 +34,7 @@ __all__ = [
     "DuplicateCount",
     "DuplicateGroup",
     "Effect",
+    "Event",
     "Facet",
     "Failure",
     "Gallery",
@@ -41,13 +43,17 @@ __all__ = [
     "Image",
     "Images",
     "Job",
+    "Learned",
+    "Method",
     "Model",
     "Node",
     "PutResult",
+    "Quality",
     "Quantization",
     "Relation",
     "Report",
     "Status",
+    "Subscription",
 ]
 
 Effect: TypeAlias = Literal["created", "replaced", "unchanged"]
@@ -80,6 +86,8 @@ class Hit:
     """The part of the image that has the score: a region, or a view of a long picture. None for the whole image."""
     located: bool = False
     """Whether a second look has found the query's own picture in the image. `box` is then exactly where."""
+    because_of: str = ""
+    """For a recommendation: the id of the liked image that it is for."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute: your own, or else the file's. Raises KeyError if the image does not have it."""
@@ -89,7 +97,7 @@ class Hit:
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
         own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
-        return Hit(hit.id, hit.score, own, relevance, of_file, box_of(hit), hit.located)
+        return Hit(hit.id, hit.score, own, relevance, of_file, box_of(hit), hit.located, hit.because_of)
 
 
 @dataclass(frozen=True)
@@ -158,8 +166,8 @@ class Gallery(list[_Record]):
         return self[:]
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance`, `box` and `located` (if they have
-        them), and one for each attribute. An attribute that is named like one of the first is in a column such as
+        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance`, `because_of`, `box` and `located` (if
+        they have them), and one for each attribute. An attribute that is named like one of the first is in a column such as
         `attribute_id`. Requires pandas.
         """
         try:
@@ -169,6 +177,7 @@ class Gallery(list[_Record]):
 
         fields = ["id", "score"] if isinstance(self, Hits) else ["id"]
         fields += ["relevance"] if any(_relevance(record) for record in self) else []
+        fields += ["because_of"] if any(_reason(record) for record in self) else []
         fields += ["box", "located"] if any(_place(record) for record in self) else []
         names = {name: name for record in self for name in record.attributes}
         for name in fields:
@@ -216,6 +225,11 @@ def _relevance(record: object) -> list[str]:
     return [f"relevance {record.relevance:.2f}"] if isinstance(record, Hit) and record.relevance is not None else []
 
 
+def _reason(record: object) -> list[str]:
+    """The like that a hit is for, for display; empty if it is no recommendation."""
+    return [f"because of {record.because_of}"] if isinstance(record, Hit) and record.because_of else []
+
+
 def _place(record: object) -> list[str]:
     """The box of a hit for display; empty if it has none."""
     if not (isinstance(record, Hit) and record.box):
@@ -226,7 +240,7 @@ def _place(record: object) -> list[str]:
 def _line(record: Hit | Image) -> str:
     score = f"{record.score:.3f}  " if isinstance(record, Hit) else ""
     details = [f"{name}={value}" for name, value in record.attributes.items()]
-    return "  ".join([f"{score}{record.id}", *_relevance(record), *_place(record), *details])
+    return "  ".join([f"{score}{record.id}", *_relevance(record), *_reason(record), *_place(record), *details])
 
 
 def _card(record: Hit | Image, thumbnail: bytes | None) -> str:
@@ -240,7 +254,7 @@ def _card(record: Hit | Image, thumbnail: bytes | None) -> str:
         place = ";".join(f"{side}:{share:.1%}" for side, share in box._asdict().items())
         outline = f'<div style="position:absolute;{place};border-radius:3px;box-shadow:0 0 0 1px #fffc,0 0 0 2px #0005">'
         picture = f'<div style="position:relative;width:fit-content">{picture}{outline}</div></div>'
-    details = [f"{record.score:.3f}", *_relevance(record)] if isinstance(record, Hit) else []
+    details = [f"{record.score:.3f}", *_relevance(record), *_reason(record)] if isinstance(record, Hit) else []
     details += [f"{name}: {value}" for name, value in list(record.attributes.items())[:4]]
     text = html.escape(" · ".join(details))
     return f'<figure style="margin:0;max-width:260px">{picture}<figcaption><b>{title}</b><br>{text}</figcaption></figure>'
@@ -254,7 +268,7 @@ class Images(Gallery[Image]):
 
 
 class Hits(Gallery[Hit]):
-    """The hits of a search, ordered by descending score and then by id."""
+    """The hits of a search, ordered by descending score and then by id, unless they are diverse or recommended."""
 
     unknown_words: tuple[str, ...] = ()
     """Words of the query that the model does not know. They were ignored."""

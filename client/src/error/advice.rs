@@ -17,6 +17,7 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::VectorNotFound => "`omma collection get` shows the models and vectors of a collection",
         Reason::ModelNotFound => "`omma model list` shows the cluster's models",
         Reason::ModelNotReady => "`omma status` shows which nodes have loaded it",
+        Reason::SubscriptionNotFound => "`omma subscription list` shows those of a collection",
         Reason::JobNotFound => "`omma jobs` lists the jobs",
         Reason::NotCalibrated => "ask for a minimum score instead, or give the model a calibration.json",
         Reason::NoEncoder => "send embeddings, or add a model that can encode this",

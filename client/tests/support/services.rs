@@ -106,6 +106,17 @@ impl CollectionService for Shared {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
+    async fn learn_vector(&self, _: Request<LearnVectorRequest>) -> Result<Response<LearnVectorResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
+    async fn get_projection(
+        &self,
+        _: Request<GetProjectionRequest>,
+    ) -> Result<Response<GetProjectionResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
     async fn drop_vector(&self, _: Request<DropVectorRequest>) -> Result<Response<DropVectorResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }
@@ -137,6 +148,10 @@ impl SearchService for Shared {
         maybe_unavailable(&mut state)?;
         let hits = state.store.search(&r.collection, &r.query.unwrap_or_default())?;
         Ok(Response::new(answer(hits, r.include_attributes)))
+    }
+
+    async fn recommend(&self, _: Request<RecommendRequest>) -> Result<Response<RecommendResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
     }
 
     async fn batch_search(

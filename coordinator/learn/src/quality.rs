@@ -35,9 +35,11 @@ impl HeldBack {
         const MIN_QUERIES: usize = 10;
         let all: usize = classes.iter().map(Vec::len).sum();
         let kept = |class: &Vec<_>| (class.len() * MAX_IMAGES / all.max(1)).max(MIN_OF_CLASS);
-        let images = classes.iter().enumerate().flat_map(|(n, class)| class.iter().take(kept(class)).map(move |e| (n, *e)));
+        let images =
+            classes.iter().enumerate().flat_map(|(n, class)| class.iter().take(kept(class)).map(move |e| (n, *e)));
         let (classes, embeddings): (Vec<usize>, Vec<&[f32]>) = images.take(MAX_IMAGES).unzip();
-        let has_others = |at: &usize| [at.wrapping_sub(1), at + 1].iter().any(|next| classes.get(*next) == Some(&classes[*at]));
+        let has_others =
+            |at: &usize| [at.wrapping_sub(1), at + 1].iter().any(|next| classes.get(*next) == Some(&classes[*at]));
         let queries: Vec<usize> = (0..classes.len()).filter(has_others).collect();
         let queries: Vec<usize> = queries.iter().copied().step_by(queries.len().div_ceil(MAX_QUERIES).max(1)).collect();
         let is_enough = queries.len() >= MIN_QUERIES && classes.first() != classes.last();
@@ -55,7 +57,8 @@ impl HeldBack {
             hits.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
             let right = || (1..).zip(&hits).filter(|(_, hit)| hit.1);
             mean.precision += share * f32::from(hits[0].1);
-            mean.mean_average_precision += share * average((1..).zip(right()).map(|(n, (rank, _))| n as f32 / rank as f32));
+            mean.mean_average_precision +=
+                share * average((1..).zip(right()).map(|(n, (rank, _))| n as f32 / rank as f32));
             mean.same_score += share * average(right().map(|(_, hit)| hit.0));
             mean.unrelated_score += share * average(hits.iter().filter(|hit| !hit.1).map(|hit| hit.0));
         }

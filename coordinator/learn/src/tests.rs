@@ -14,7 +14,8 @@ fn classes(count: usize, size: usize, noise: f32, nuisance: f32) -> Vec<Vec<Vec<
         let centre: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
         let mut image = |_| {
             let spread = |i: usize| if i < 5 { nuisance } else { noise };
-            let numbers: Vec<f32> = (0..DIMENSION).map(|i| centre[i] + spread(i) * rng.random_range(-1.0..1.0)).collect();
+            let numbers: Vec<f32> =
+                (0..DIMENSION).map(|i| centre[i] + spread(i) * rng.random_range(-1.0..1.0)).collect();
             let length = numbers.iter().map(|x| x * x).sum::<f32>().sqrt();
             numbers.iter().map(|x| x / length).collect()
         };
@@ -35,7 +36,10 @@ fn the_analysis_is_chosen_if_there_will_be_no_other_classes() {
     let learned = learn(&classes(8, 100, 2.5, 9.0), true);
     let chosen = learned.chosen.unwrap();
     assert_eq!((chosen.trial.method, chosen.numbers.len()), (Some(Method::Lda), DIMENSION * 8));
-    assert_eq!(learned.trials.iter().map(|trial| trial.method).collect::<Vec<_>>(), [None, Some(Method::Whitening), Some(Method::Lda)]);
+    assert_eq!(
+        learned.trials.iter().map(|trial| trial.method).collect::<Vec<_>>(),
+        [None, Some(Method::Whitening), Some(Method::Lda)]
+    );
 }
 
 #[test]

@@ -51,11 +51,15 @@ pub fn learn(classes: &[Vec<Vec<f32>>], all_classes: bool) -> Learned {
     let (first, second): (Vec<Class>, Vec<Class>) = classes.iter().map(|class| halves(class)).unzip();
     let (of_known, (first_classes, second_classes)) = (qualities(&first, &second), halves(&classes));
     let of_new = qualities(&first_classes, &second_classes);
-    let trial = |((method, shrinkage), (known_classes, new_classes))| Trial { method, known_classes, new_classes, shrinkage };
+    let trial =
+        |((method, shrinkage), (known_classes, new_classes))| Trial { method, known_classes, new_classes, shrinkage };
     let all: Vec<Trial> = settings().zip(of_known.into_iter().zip(of_new)).map(trial).collect();
     let merit = |trial: &Trial| merit(trial, &all[0], all_classes);
     let best = |of: &dyn Fn(&Trial) -> bool| {
-        all.iter().filter(|trial| of(trial)).max_by(|a, b| merit(a).partial_cmp(&merit(b)).unwrap_or(std::cmp::Ordering::Equal)).copied()
+        all.iter()
+            .filter(|trial| of(trial))
+            .max_by(|a, b| merit(a).partial_cmp(&merit(b)).unwrap_or(std::cmp::Ordering::Equal))
+            .copied()
     };
     let methods = [None, Some(Method::Whitening), Some(Method::Lda)];
     let trials = methods.iter().filter_map(|method| best(&|trial| trial.method == *method)).collect();

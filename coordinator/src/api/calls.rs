@@ -8,8 +8,8 @@ use axum::http::Method;
 
 use super::table::Table;
 use super::{
-    aliases, backup, cluster, collections, delete, delete_matching, duplicates, events, get, jobs, learn, list, models, nodes, projections, put, recommend,
-    search, subscriptions, vectors,
+    aliases, backup, cluster, collections, delete, delete_matching, duplicates, events, get, jobs, learn, list, models,
+    nodes, projections, put, recommend, search, subscriptions, vectors,
 };
 use crate::access::Role::{Admin, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
@@ -158,7 +158,11 @@ fn of_subscriptions(t: &mut Table) {
         .plain(DELETE, "/v1/collections/{collection}/subscriptions/{subscription}");
     t.in_collection(Read, events::list, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/subscriptions/{subscription}/events");
-    t.follow_events(Read).route(GET, "/v1/collections/{collection}/subscriptions/{subscription}/stream", http::events::stream());
+    t.follow_events(Read).route(
+        GET,
+        "/v1/collections/{collection}/subscriptions/{subscription}/stream",
+        http::events::stream(),
+    );
 }
 
 #[cfg(test)]

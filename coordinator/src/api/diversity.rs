@@ -20,13 +20,18 @@ pub(super) fn widened(query: &EncodedQuery) -> EncodedQuery {
 }
 
 /// Turns the hits of the [`widened`] query into those of `query`. They are compared by the first of its vectors.
-pub(super) async fn choose(reader: GroupReader<'_>, query: &EncodedQuery, hits: &mut Vec<pb::Hit>) -> Result<(), ApiError> {
+pub(super) async fn choose(
+    reader: GroupReader<'_>,
+    query: &EncodedQuery,
+    hits: &mut Vec<pb::Hit>,
+) -> Result<(), ApiError> {
     let Some(name) = query.names.first().filter(|_| query.diversity > 0.0) else { return Ok(()) };
     let vector = reader.collection.vector("vectors", name)?;
     let mut known = get::embeddings(reader, vector, hits.iter().map(|hit| hit.id.clone()).collect()).await?;
     // A hit may lack this vector, or be gone by now. It is then like no other.
     let of = |hit: &pb::Hit| (hit.score, known.remove(&hit.id).unwrap_or_else(|| vec![0.0; dimension(vector)]));
-    let ((scores, embeddings), k, diversity): ((Vec<_>, Vec<_>), _, _) = (hits.iter().map(of).unzip(), query.k, query.diversity);
+    let ((scores, embeddings), k, diversity): ((Vec<_>, Vec<_>), _, _) =
+        (hits.iter().map(of).unzip(), query.k, query.diversity);
     let chosen = compute(move || omma_learn::diverse(&scores, &embeddings, k, diversity)).await?;
     *hits = chosen.into_iter().map(|at| std::mem::take(&mut hits[at])).collect();
     Ok(())

@@ -43,7 +43,10 @@ pub(super) async fn ask_all_groups<R: NodeRequest>(
         let answer = call_leader(context.cluster(), group, context.deadline, request(group));
         async move { Ok((group, answer.await?)) }
     };
-    repeat_if_moved(context, 0, |map: Arc<ClusterMap>| try_join_all(map.groups.keys().copied().map(ask).collect::<Vec<_>>())).await
+    repeat_if_moved(context, 0, |map: Arc<ClusterMap>| {
+        try_join_all(map.groups.keys().copied().map(ask).collect::<Vec<_>>())
+    })
+    .await
 }
 
 pub(super) async fn list(
@@ -53,8 +56,11 @@ pub(super) async fn list(
 ) -> Result<pb::ListEventsResponse, ApiError> {
     validate::collection_name("subscription", &request.subscription)?;
     let (count, given) = (pages::size(request.page_size)?, page::read_cursor(&request.cursor)?);
-    let wait = request.wait.map_or(Some(Duration::ZERO), |wait| Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT));
-    let wait = wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
+    let wait = request
+        .wait
+        .map_or(Some(Duration::ZERO), |wait| Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT));
+    let wait =
+        wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
     let patience = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
     let mut start = match given {
         Some(cursor) => page::Start::After(cursor),
@@ -86,12 +92,22 @@ pub(super) async fn list(
 fn cursor(map: &ClusterMap, collection: &Collection, name: &str, start: &page::Start) -> Result<EventCursor, ApiError> {
     let entry = subscriptions::find(map, collection, name)?;
     match start {
-        page::Start::After(given) if (given.collection_uid, given.subscription_id) == (entry.collection_uid, entry.id) => Ok(given.clone()),
+        page::Start::After(given)
+            if (given.collection_uid, given.subscription_id) == (entry.collection_uid, entry.id) =>
+        {
+            Ok(given.clone())
+        }
         page::Start::After(_) => {
-            let problem = format!("is of another subscription than {name:?}, or of an earlier one with that name: begin without it");
+            let problem = format!(
+                "is of another subscription than {name:?}, or of an earlier one with that name: begin without it"
+            );
             Err(ApiError::bad_field(Reason::SubscriptionNotFound, "cursor", problem))
         }
-        _ => Ok(EventCursor { collection_uid: entry.collection_uid, subscription_id: entry.id, keys: Default::default() }),
+        _ => Ok(EventCursor {
+            collection_uid: entry.collection_uid,
+            subscription_id: entry.id,
+            keys: Default::default(),
+        }),
     }
 }
 
@@ -112,12 +128,17 @@ pub(super) async fn follow(
         let page = next_page(context.for_step(), headers.clone(), pb::ListEventsRequest { cursor, ..waiting.clone() });
         async move { page.await.map(|page| Some((page.clone(), page.cursor))) }
     });
-    let message = |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
+    let message =
+        |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
     Ok(Response::new(stream::iter([Ok(first)]).chain(later).map_ok(message).map_err(Status::from).boxed()))
 }
 
 /// A stream may last for days: longer than its caller's credentials, which are in the `headers`.
-async fn next_page(mut context: Context, headers: HeaderMap, request: pb::ListEventsRequest) -> Result<pb::ListEventsResponse, ApiError> {
+async fn next_page(
+    mut context: Context,
+    headers: HeaderMap,
+    request: pb::ListEventsRequest,
+) -> Result<pb::ListEventsResponse, ApiError> {
     if context.coordinator.shutdown.has_begun() {
         return Err(ApiError::new(Reason::ShuttingDown, "this coordinator stops: call again with the last cursor"));
     }

@@ -79,7 +79,9 @@ pub(super) async fn embeddings(
         let request = pb::BatchGetImagesRequest { ids: ids.to_vec(), include_embedding: true, ..Default::default() };
         let images = images(GroupReader { context: &reader.context.for_step(), ..reader }, &request, false).await?;
         reader.context.memory.reserve(images.len() * dimension(vector) * size_of::<f32>())?;
-        found.extend(images.into_iter().filter_map(|mut image| embedding_of(&mut image, vector).map(|own| (image.id, own))));
+        found.extend(
+            images.into_iter().filter_map(|mut image| embedding_of(&mut image, vector).map(|own| (image.id, own))),
+        );
     }
     Ok(found)
 }

@@ -22,7 +22,10 @@ use crate::router::GroupReader;
 static LEARNING: Semaphore = Semaphore::const_new(1);
 const USUAL_NAME: &str = "learned";
 
-pub(super) async fn learn(context: Context, request: pb::LearnVectorRequest) -> Result<pb::LearnVectorResponse, ApiError> {
+pub(super) async fn learn(
+    context: Context,
+    request: pb::LearnVectorRequest,
+) -> Result<pb::LearnVectorResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
     validate::collection_name("collection", &request.collection)?;
     if !request.name.is_empty() {
@@ -45,10 +48,15 @@ pub(super) async fn learn(context: Context, request: pb::LearnVectorRequest) -> 
     answer.set_method(method(learned.chosen.as_ref().and_then(|chosen| chosen.trial.method)));
     if let Some(chosen) = learned.chosen.filter(|_| !request.dry_run) {
         let projection = projection(source, &chosen);
-        answer.vector = if request.name.is_empty() { free_name(collection, &projection) } else { request.name };
-        let vector = Some(pb::NewVector { name: answer.vector.clone(), projection: Some(projection), ..Default::default() });
+        let name = if request.name.is_empty() { free_name(collection, &projection) } else { request.name };
+        let vector = Some(pb::NewVector { name: name.clone(), projection: Some(projection), ..Default::default() });
         let add = pb::AddVectorRequest { collection: request.collection, vector, request_id: String::new() };
-        answer.job_id = Box::pin(vectors::add_once(&context, &identity, add)).await?.job_id;
+        let added = Box::pin(vectors::add_once(&context, &identity, add)).await?;
+        // A repeated request gets the collection as its first attempt has left it, which may have chosen another name.
+        let mut names =
+            Vec::from_iter(added.collection.into_iter().flat_map(|own| own.vectors).map(|vector| vector.name));
+        answer.vector = if names.contains(&name) { name } else { names.pop().unwrap_or(name) };
+        answer.job_id = added.job_id;
     }
     Ok(answer)
 }
@@ -64,17 +72,30 @@ fn source<'a>(collection: &'a Collection, name: &str) -> Result<&'a pb::NamedVec
     if source.state() == pb::VectorState::Filling {
         return Err(ApiError::field("source", "is still being filled: wait for its job"));
     }
-    validate::at_most("source", ["has", "dimensions"], dimension(source), "projected dimension", MAX_PROJECTED_DIMENSION)?;
+    validate::at_most(
+        "source",
+        ["has", "dimensions"],
+        dimension(source),
+        "projected dimension",
+        MAX_PROJECTED_DIMENSION,
+    )?;
     Ok(source)
 }
 
 fn projection(source: &pb::NamedVector, chosen: &Chosen) -> pb::Projection {
     let quality = chosen.trial.known_classes.or(chosen.trial.new_classes).unwrap_or_default();
-    let (unrelated_score, alike_score) = (quality.unrelated_score, quality.unrelated_score.midpoint(quality.same_score));
-    pb::Projection { source: source.name.clone(), numbers: to_bytes(&chosen.numbers), unrelated_score, alike_score, ..Default::default() }
+    let (unrelated_score, alike_score) =
+        (quality.unrelated_score, quality.unrelated_score.midpoint(quality.same_score));
+    pb::Projection {
+        source: source.name.clone(),
+        numbers: to_bytes(&chosen.numbers),
+        unrelated_score,
+        alike_score,
+        ..Default::default()
+    }
 }
 
-/// The name that the collection has for this projection, as after a first attempt of the same request, or else a new one.
+/// The name that the collection has for this projection, or else a new one.
 fn free_name(collection: &Collection, projection: &pb::Projection) -> String {
     let (vectors, digest) = (&collection.entry.vectors, blake3::hash(&projection.numbers));
     let same = vectors.iter().find(|vector| vector.projection.as_ref().is_some_and(|own| digest == own.digest[..]));
@@ -92,7 +113,10 @@ fn method(method: Option<Method>) -> pb::LearningMethod {
 }
 
 fn trial(trial: &omma_learn::Trial) -> pb::Trial {
-    let quality = |omma_learn::Quality { precision, mean_average_precision, .. }| pb::Quality { precision, mean_average_precision };
+    let quality = |omma_learn::Quality { precision, mean_average_precision, .. }| pb::Quality {
+        precision,
+        mean_average_precision,
+    };
     let [known_classes, new_classes] = [trial.known_classes, trial.new_classes].map(|own| own.map(quality));
     pb::Trial { method: method(trial.method).into(), known_classes, new_classes }
 }

@@ -108,7 +108,11 @@ pub(super) fn addresses(map: &ClusterMap) -> Vec<&str> {
     all.into_iter().collect()
 }
 
-pub(super) async fn call<R: NodeRequest>(context: &Context, address: &str, request: R) -> Result<R::Response, CallError> {
+pub(super) async fn call<R: NodeRequest>(
+    context: &Context,
+    address: &str,
+    request: R,
+) -> Result<R::Response, CallError> {
     context.cluster().nodes.get(address)?.call(context.deadline.within(NODE_TIMEOUT), request).await
 }
 

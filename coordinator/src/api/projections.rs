@@ -38,10 +38,12 @@ pub(super) async fn prepare(
     let map = context.cluster().map().await?;
     map.check_upgraded(&format!("{path}projection"))?;
     let projection = new.projection.get_or_insert_default();
-    let (numbers, digest, size_bytes) = (std::mem::take(&mut projection.numbers), &projection.digest, projection.size_bytes);
+    let (numbers, digest, size_bytes) =
+        (std::mem::take(&mut projection.numbers), &projection.digest, projection.size_bytes);
     let store = async |address: &str| {
         for (offset, data) in (0..).step_by(MAX_MODEL_PART_BYTES).zip(numbers.chunks(MAX_MODEL_PART_BYTES)) {
-            let part = Some(pb::UploadModelFileRequest { digest: digest.clone(), size_bytes, offset, data: data.to_vec() });
+            let part =
+                Some(pb::UploadModelFileRequest { digest: digest.clone(), size_bytes, offset, data: data.to_vec() });
             let stored = models::call(context, address, node::StoreModelFileRequest { part }).await;
             if stored.map_err(|failure| failure.error)?.received_bytes == size_bytes {
                 return Ok(());
@@ -50,7 +52,12 @@ pub(super) async fn prepare(
         Err(ApiError::new(Reason::NodeUnreachable, format!("the node {address} has not taken all of a projection")))
     };
     let addresses = models::addresses(&map);
-    let failures = Vec::from_iter(join_all(addresses.iter().map(|address| store(address)).collect::<Vec<_>>()).await.into_iter().filter_map(Result::err));
+    let failures = Vec::from_iter(
+        join_all(addresses.iter().map(|address| store(address)).collect::<Vec<_>>())
+            .await
+            .into_iter()
+            .filter_map(Result::err),
+    );
     match failures.first() {
         Some(failure) if 2 * failures.len() >= addresses.len() => Err(failure.clone()),
         _ => Ok(new),
@@ -68,9 +75,16 @@ fn completed(path: &str, new: pb::NewVector, vectors: &[pb::NewVector]) -> Resul
     let source = vectors.iter().find(|v| v.name == projection.source && !v.regions && v.projection.is_none());
     let problem = "must name an earlier vector of the collection, which is neither regions nor a projection";
     let source = source.and_then(|source| source.vector_space.as_ref());
-    let source = source.ok_or_else(|| ApiError::bad_field(Reason::VectorNotFound, field("projection.source"), problem))?;
+    let source =
+        source.ok_or_else(|| ApiError::bad_field(Reason::VectorNotFound, field("projection.source"), problem))?;
     let from = source.dimension as usize;
-    validate::at_most(&field("projection.source"), ["has", "dimensions"], from, "projected dimension", MAX_PROJECTED_DIMENSION)?;
+    validate::at_most(
+        &field("projection.source"),
+        ["has", "dimensions"],
+        from,
+        "projected dimension",
+        MAX_PROJECTED_DIMENSION,
+    )?;
     let numbers = from_bytes(&projection.numbers).unwrap_or_default();
     let rows = (numbers.len() / from).saturating_sub(1);
     // Larger ones could overflow.

@@ -39,7 +39,8 @@ pub(super) async fn recommend(
 ) -> Result<pb::RecommendResponse, ApiError> {
     let (begun, freshness) = (Instant::now(), validate::freshness(request.consistency, &request.session_tokens)?);
     let (common, vector) = checked(&context, &collection, &request)?;
-    let options = RequestOptions { begun, freshness, allow_partial: false, include_attributes: request.include_attributes };
+    let options =
+        RequestOptions { begun, freshness, allow_partial: false, include_attributes: request.include_attributes };
     let reader = GroupReader { context: &context, collection: &collection, freshness: &options.freshness };
     let (likes, dislikes, unknown_ids) = read_history(reader, vector, &request).await?;
     let calibration = context.cluster().traits(vector).and_then(|traits| traits.calibration).unwrap_or_default();
@@ -65,7 +66,13 @@ fn checked<'a>(
     request: &pb::RecommendRequest,
 ) -> Result<(EncodedQuery, &'a pb::NamedVector), ApiError> {
     validate::count("likes", request.likes.len(), "ids", MAX_IDS)?;
-    validate::at_most("dislikes", ["and likes have", "entries"], request.likes.len() + request.dislikes.len(), "ids", MAX_IDS)?;
+    validate::at_most(
+        "dislikes",
+        ["and likes have", "entries"],
+        request.likes.len() + request.dislikes.len(),
+        "ids",
+        MAX_IDS,
+    )?;
     for (field, ids) in [("likes", &request.likes), ("dislikes", &request.dislikes)] {
         ids.iter().enumerate().try_for_each(|(i, id)| validate::image_id(&format!("{field}[{i}]"), id))?;
     }
@@ -100,7 +107,8 @@ async fn read_history(
         Embedded { ids, embeddings }
     });
     if likes.ids.is_empty() {
-        let text = format!("none of the likes is an image with the vector {:?}, not even {:?}", vector.name, request.likes[0]);
+        let text =
+            format!("none of the likes is an image with the vector {:?}, not even {:?}", vector.name, request.likes[0]);
         return Err(ApiError::new(Reason::ImageNotFound, text));
     }
     Ok((likes, dislikes, unknown))
@@ -115,24 +123,30 @@ fn plan(
     common: &EncodedQuery,
 ) -> (Vec<Interest>, Vec<EncodedQuery>) {
     let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
-    let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(common.k), scale.map(|scale| scale.alike));
+    let interests =
+        omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(common.k), scale.map(|scale| scale.alike));
     let term = |mut embedding: Vec<f32>, weight| {
         normalise(&mut embedding, dimension).ok().map(|()| Term { embedding, weight, is_text: false })
     };
     // A dislike that resembles no like says nothing about them.
     let is_related = |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.alike);
-    let nearest_like = |dislike: &Vec<f32>| nearest(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
+    let nearest_like =
+        |dislike: &Vec<f32>| nearest(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
     let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
     let query = |interest: &Interest| {
-        let (mut avoided, mut without) = (vec![0.0; dimension], Vec::from_iter(interest.likes.iter().map(|at| likes.ids[*at].clone())));
-        for at in (0..nearest_likes.len()).filter(|at| nearest_likes[*at].is_some_and(|(like, _)| interest.likes.contains(&like))) {
+        let (mut avoided, mut without) =
+            (vec![0.0; dimension], Vec::from_iter(interest.likes.iter().map(|at| likes.ids[*at].clone())));
+        for at in (0..nearest_likes.len())
+            .filter(|at| nearest_likes[*at].is_some_and(|(like, _)| interest.likes.contains(&like)))
+        {
             avoided.iter_mut().zip(&dislikes.embeddings[at]).for_each(|(sum, number)| *sum += number);
             without.push(dislikes.ids[at].clone());
         }
         let terms = Vec::from_iter(term(interest.sum.clone(), 1.0).into_iter().chain(term(avoided, -DISLIKE_WEIGHT)));
         let first = || (likes.embeddings[interest.likes[0]].clone(), scale);
         let (embedding, scale) = mixture::sum(&terms, calibration, dimension).unwrap_or_else(first);
-        let vectors = vec![VectorQuery { vector_id, embedding: to_bytes(&embedding), weight: 1.0, ..Default::default() }];
+        let vectors =
+            vec![VectorQuery { vector_id, embedding: to_bytes(&embedding), weight: 1.0, ..Default::default() }];
         // Its hits may be the likes of other interests.
         let k = common.k + (likes.ids.len() + dislikes.ids.len() - without.len()).min(common.k);
         EncodedQuery { vectors, scale, without, k: k.min(MAX_IDS), ..common.clone() }
@@ -142,7 +156,12 @@ fn plan(
 }
 
 /// Up to `k` of the hits that were `found` for each interest, without those that were `seen`. Each comes with its interest.
-fn take_turns(interests: &[Interest], found: Vec<Vec<pb::Hit>>, mut seen: HashSet<String>, k: usize) -> Vec<(&Interest, pb::Hit)> {
+fn take_turns(
+    interests: &[Interest],
+    found: Vec<Vec<pb::Hit>>,
+    mut seen: HashSet<String>,
+    k: usize,
+) -> Vec<(&Interest, pb::Hit)> {
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
     let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
     for turn in omma_learn::turns(&weights) {
@@ -163,7 +182,8 @@ async fn explained(
 ) -> Result<Vec<pb::Hit>, ApiError> {
     let unclear = hits.iter().filter(|(interest, _)| interest.likes.len() > 1).map(|(_, hit)| hit.id.clone());
     let embeddings: HashMap<_, _> = get::embeddings(reader, vector, unclear.collect()).await?;
-    let (likes, hits) = (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
+    let (likes, hits) =
+        (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
     let explain = move |(own, hit): (Vec<usize>, pb::Hit)| {
         let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
         let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);

@@ -155,7 +155,17 @@ pub(super) async fn prepare(reader: GroupReader<'_>, path: String, query: pb::Qu
     let relevant = min_relevance
         .map(|least| encoded.scale.map(|scale| lowest_score(scale, least)).ok_or_else(|| not_calibrated(&path)));
     let min_score = min_score.into_iter().chain(relevant.transpose()?).reduce(f32::max);
-    Ok(EncodedQuery { k, min_score, accuracy, diversity, by, filter, has_box, include_hidden: query.include_hidden, ..encoded })
+    Ok(EncodedQuery {
+        k,
+        min_score,
+        accuracy,
+        diversity,
+        by,
+        filter,
+        has_box,
+        include_hidden: query.include_hidden,
+        ..encoded
+    })
 }
 
 /// Finds the query's embedding for each of its vectors.

@@ -37,20 +37,33 @@ pub(super) async fn create(
     let identity = identity(&context, &*request, &request.request_id)?;
     let entry = Box::pin(entry(&context, &collection, &request)).await?;
     context.cluster().fresh_map(context.deadline).await?.check_upgraded("name")?;
+    let mut created = entry.subscription.clone().unwrap_or_default();
     let done = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
-    done.map_err(|refusal| error(refusal, &collection, &request.name))?;
+    let first = done.map_err(|refusal| error(refusal, &collection, &request.name))?.first_command;
+    if let Some(Command::CreateSubscription(SubscriptionEntry { subscription: Some(first), .. })) = first {
+        // What the request says itself is not remembered.
+        created = pb::Subscription { text: created.text, image_id: created.image_id, filter: created.filter, ..first };
+    }
+    // It may be deleted already. A group that is added later begins with metadata that have it.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let entry = find(&map, &collection, &request.name)?;
-    // A group that is added later begins with metadata that have the subscription.
-    let announce = |group| node::AnnounceSubscriptionRequest { header: Some(collection.header(group)), subscription_id: entry.id };
-    events::ask_all_groups(&context, announce).await?;
-    Ok(pb::CreateSubscriptionResponse { subscription: entry.subscription.clone() })
+    if let Ok(SubscriptionEntry { id, .. }) = find(&map, &collection, &request.name) {
+        let announce =
+            |group| node::AnnounceSubscriptionRequest { header: Some(collection.header(group)), subscription_id: *id };
+        events::ask_all_groups(&context, announce).await?;
+    }
+    Ok(pb::CreateSubscriptionResponse { subscription: Some(created) })
 }
 
 /// Checks a request, and finds the embedding of its query.
-async fn entry(context: &Context, collection: &Collection, request: &pb::CreateSubscriptionRequest) -> Result<SubscriptionEntry, ApiError> {
+async fn entry(
+    context: &Context,
+    collection: &Collection,
+    request: &pb::CreateSubscriptionRequest,
+) -> Result<SubscriptionEntry, ApiError> {
     validate::collection_name("name", &request.name)?;
-    let seconds = request.retention.map_or(USUAL_RETENTION_SECONDS, |kept| kept.seconds.saturating_add(i64::from(kept.nanos > 0)));
+    let seconds = request
+        .retention
+        .map_or(USUAL_RETENTION_SECONDS, |kept| kept.seconds.saturating_add(i64::from(kept.nanos > 0)));
     if !RETENTION_SECONDS.contains(&seconds) {
         return Err(ApiError::field("retention", "must be from 1 second to 90 days"));
     }
@@ -79,7 +92,16 @@ async fn entry(context: &Context, collection: &Collection, request: &pb::CreateS
     let node::VectorQuery { vector_id, embedding, missing_score, regions_id, .. } = compared;
     let (collection_uid, subscription) = (collection.entry.uid, Some(subscription));
     let filter = query.filter.into_iter().chain(query.preferred).reduce(|a, b| all_of([a, b]));
-    Ok(SubscriptionEntry { id: 0, filter, collection_uid, subscription, vector_id, embedding, missing_score, regions_id })
+    Ok(SubscriptionEntry {
+        id: 0,
+        filter,
+        collection_uid,
+        subscription,
+        vector_id,
+        embedding,
+        missing_score,
+        regions_id,
+    })
 }
 
 /// The path of the [`query`] in errors.
@@ -87,7 +109,18 @@ const QUERY: &str = "query";
 
 /// The search that a request stands for.
 fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError> {
-    let pb::CreateSubscriptionRequest { picture, text, image_id, embedding, r#box, vector, filter, min_score, min_relevance, .. } = request.clone();
+    let pb::CreateSubscriptionRequest {
+        picture,
+        text,
+        image_id,
+        embedding,
+        r#box,
+        vector,
+        filter,
+        min_score,
+        min_relevance,
+        ..
+    } = request.clone();
     let targets = [
         (!picture.is_empty()).then_some(Target::Picture(picture)),
         (!text.is_empty()).then_some(Target::Text(text)),
@@ -96,7 +129,10 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
     ];
     let mut targets = targets.into_iter().flatten();
     let (target @ Some(_), None) = (targets.next(), targets.next()) else {
-        return Err(ApiError::field("picture", "or else text, image_id or embedding must be given, but only one of them"));
+        return Err(ApiError::field(
+            "picture",
+            "or else text, image_id or embedding must be given, but only one of them",
+        ));
     };
     let vectors = Vec::from_iter((!vector.is_empty()).then_some(pb::WeightedVector { name: vector, weight: None }));
     let min_relevance = min_relevance.or(min_score.is_none().then_some(ALIKE));
@@ -106,9 +142,15 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
 /// Lets an error of the [`query`] name the fields of the request.
 fn of_request(mut error: ApiError) -> ApiError {
     if error.reason == Reason::NotCalibrated {
-        return ApiError::bad_field(error.reason, "min_score", "must be given instead of a relevance: the vector is not calibrated for such a query");
+        return ApiError::bad_field(
+            error.reason,
+            "min_score",
+            "must be given instead of a relevance: the vector is not calibrated for such a query",
+        );
     }
-    let own = |text: &str| text.replacen(&format!("{QUERY}.vectors[0].name"), "vector", 1).replacen(&format!("{QUERY}."), "", 1);
+    let own = |text: &str| {
+        text.replacen(&format!("{QUERY}.vectors[0].name"), "vector", 1).replacen(&format!("{QUERY}."), "", 1)
+    };
     error.fields.iter_mut().for_each(|(field, _)| *field = own(field));
     ApiError { message: own(&error.message), ..error }
 }
@@ -119,7 +161,8 @@ pub(super) async fn list(
     _: Arc<pb::ListSubscriptionsRequest>,
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let subscriptions = map.subscriptions(collection.entry.uid).filter_map(|entry| entry.subscription.clone()).collect();
+    let subscriptions =
+        map.subscriptions(collection.entry.uid).filter_map(|entry| entry.subscription.clone()).collect();
     Ok(pb::ListSubscriptionsResponse { subscriptions })
 }
 
@@ -138,7 +181,11 @@ pub(super) async fn delete(
     Ok(pb::DeleteSubscriptionResponse {})
 }
 
-pub(super) fn find<'a>(map: &'a ClusterMap, collection: &Collection, name: &str) -> Result<&'a SubscriptionEntry, ApiError> {
+pub(super) fn find<'a>(
+    map: &'a ClusterMap,
+    collection: &Collection,
+    name: &str,
+) -> Result<&'a SubscriptionEntry, ApiError> {
     let has_name = |entry: &&SubscriptionEntry| entry.subscription.as_ref().is_some_and(|own| own.name == name);
     let found = map.subscriptions(collection.entry.uid).find(has_name);
     found.ok_or_else(|| error(MetadataRefusal::SubscriptionNotFound, collection, name))
@@ -147,11 +194,16 @@ pub(super) fn find<'a>(map: &'a ClusterMap, collection: &Collection, name: &str)
 fn error(refusal: MetadataRefusal, collection: &Collection, name: &str) -> ApiError {
     let collection = &collection.entry.name;
     let (reason, problem) = match refusal {
-        MetadataRefusal::SubscriptionNotFound => (Reason::SubscriptionNotFound, format!("has no subscription {name:?}")),
-        MetadataRefusal::SubscriptionExists => (Reason::SubscriptionExists, format!("has a subscription {name:?} already")),
+        MetadataRefusal::SubscriptionNotFound => {
+            (Reason::SubscriptionNotFound, format!("has no subscription {name:?}"))
+        }
+        MetadataRefusal::SubscriptionExists => {
+            (Reason::SubscriptionExists, format!("has a subscription {name:?} already"))
+        }
         MetadataRefusal::TooManySubscriptions => {
             let mib = MAX_SUBSCRIPTION_BYTES >> 20;
-            let text = format!("a collection has at most {MAX_SUBSCRIPTIONS} subscriptions, and a cluster {mib} MiB of them");
+            let text =
+                format!("a collection has at most {MAX_SUBSCRIPTIONS} subscriptions, and a cluster {mib} MiB of them");
             return ApiError::new(Reason::TooManyCollections, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
         }
         other => return refused(other, collection),

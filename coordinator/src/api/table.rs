@@ -138,7 +138,10 @@ impl Table {
     }
 
     /// Adds the stream of events, which checks its rights again and again.
-    pub(super) fn follow_events(&mut self, role: Role) -> NewRow<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
+    pub(super) fn follow_events(
+        &mut self,
+        role: Role,
+    ) -> NewRow<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
         let serve: Box<Serve> = Box::new(|api, rpc, request| {
             let mut grpc = grpc(&api);
             let service = service_fn(move |request| -> BoxFuture<'static, _> {

@@ -110,7 +110,8 @@ impl TargetResolver<'_> {
         let Some(projection) = self.vector.projection.clone().filter(|_| !is_embedding) else {
             return self.own_part(term).await;
         };
-        let source = TargetResolver { vector: self.reader.collection.source_of(self.vector), with_regions: false, ..*self };
+        let source =
+            TargetResolver { vector: self.reader.collection.source_of(self.vector), with_regions: false, ..*self };
         let mut part = Box::pin(source.own_part(term)).await?;
         if let Subject::Embedding(embedding) = &mut part.subject {
             let request = node::ProjectEmbeddingRequest { projection: Some(projection), embedding: embedding.clone() };
@@ -161,10 +162,7 @@ impl TargetResolver<'_> {
     /// The embedding of a stored image. If the model has not seen the image yet, it gets the thumbnail now.
     async fn stored(&self, field: &str, id: &str) -> Result<Part, ApiError> {
         if let Some(stored) = embedding_of(&mut stored_image(self.reader, id, false).await?, self.vector) {
-            return Ok(Part {
-                subject: Subject::Embedding(vector::to_bytes(&stored)),
-                rest: Default::default(),
-            });
+            return Ok(Part { subject: Subject::Embedding(vector::to_bytes(&stored)), rest: Default::default() });
         }
         self.thumbnail(field, id, None).await
     }

@@ -31,13 +31,13 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
             Reason::VectorInUse,
             "searches by this vector, and no other model is ready to take over: wait for its job, or choose another default",
         ),
-        MetadataRefusal::VectorNeeded => (
-            Reason::VectorInUse,
-            "has a learned vector or a subscription that needs this one: drop that first",
-        ),
+        MetadataRefusal::VectorNeeded => {
+            (Reason::VectorInUse, "has a learned vector or a subscription that needs this one: drop that first")
+        }
         MetadataRefusal::TooManyProjections => {
             let (count, mib) = (MAX_PROJECTIONS.0, MAX_PROJECTIONS.1 >> 20);
-            let text = format!("a cluster has at most {count} projections, of {mib} MiB together: drop a learned vector");
+            let text =
+                format!("a cluster has at most {count} projections, of {mib} MiB together: drop a learned vector");
             return ApiError::new(Reason::TooManyCollections, text).with_limit("projections", count);
         }
         MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
@@ -86,7 +86,12 @@ pub(super) async fn of_new_collection(
 }
 
 /// Checks a new vector, and completes it.
-async fn complete(context: &Context, path: &str, new: pb::NewVector, within: Surroundings<'_>) -> Result<pb::NewVector, ApiError> {
+async fn complete(
+    context: &Context,
+    path: &str,
+    new: pb::NewVector,
+    within: Surroundings<'_>,
+) -> Result<pb::NewVector, ApiError> {
     match new.projection {
         Some(_) => Box::pin(projections::prepare(context, path, new, within.vectors)).await,
         None => validate::new_vector(path, new, within),
@@ -137,7 +142,9 @@ pub(super) async fn add_once(
         return Err(unknown_collection(&name));
     }
     let vectors = &collection.map(|collection| default_first(&collection.entry)).unwrap_or_default();
-    let is_filling = |v: &pb::NamedVector| v.state() == pb::VectorState::Filling && new.projection.iter().any(|p| p.source == v.name);
+    let is_filling = |v: &pb::NamedVector| {
+        v.state() == pb::VectorState::Filling && new.projection.iter().any(|p| p.source == v.name)
+    };
     if collection.is_some_and(|collection| collection.entry.vectors.iter().any(is_filling)) {
         return Err(ApiError::field("vector.projection.source", "is still being filled: wait for its job"));
     }

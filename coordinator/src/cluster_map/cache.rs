@@ -12,7 +12,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{Calibration, ScoreScale, GetMetadataRequest, GetMetadataResponse, ModelTraits};
+use omma_proto::internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse, ModelTraits, ScoreScale};
 use omma_proto::v1::NamedVector;
 use parking_lot::Mutex;
 use rand::RngExt;

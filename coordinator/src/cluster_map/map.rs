@@ -7,7 +7,9 @@ use std::time::SystemTime;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{FIRST_VECTOR, GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOTS, slot_of};
-use omma_proto::internal::v1::{Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry};
+use omma_proto::internal::v1::{
+    Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry,
+};
 use omma_proto::v1::{Model, NamedVector, NodeState, VectorSpace};
 
 use crate::node_client::NodeRequest;

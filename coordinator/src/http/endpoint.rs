@@ -59,7 +59,16 @@ impl Endpoint {
     /// An endpoint without parameters and body.
     pub(super) fn new<A: JsonSchema>(name: &'static str, serve: fn(Call) -> BoxFuture<'static, Answer>) -> Self {
         let (body, answer) = (BodyKind::Nothing, Some(SchemaGenerator::subschema_for::<A> as SchemaOf));
-        Self { name, takes_fields: false, more_parameters: None, takes_attributes: false, is_stream: false, body, answer, serve }
+        Self {
+            name,
+            takes_fields: false,
+            more_parameters: None,
+            takes_attributes: false,
+            is_stream: false,
+            body,
+            answer,
+            serve,
+        }
     }
 
     /// An RPC in its JSON form. The fields of the request that are not in the path or in headers are the query string of

@@ -28,7 +28,9 @@ async fn serve(Call { gateway, rpc, connection, rest_request, .. }: Call) -> Ans
     if let Some(last) = rest_request.headers.get(LAST_EVENT_ID) {
         request.cursor = String::from_utf8_lossy(last.as_bytes()).into_owned();
     }
-    let pages = gateway.stream_rpc::<_, pb::FollowEventsResponse>(rpc, &rest_request.headers, connection, stream::iter([request])).await?;
+    let pages = gateway
+        .stream_rpc::<_, pb::FollowEventsResponse>(rpc, &rest_request.headers, connection, stream::iter([request]))
+        .await?;
     let text = pages.map(|page| match page {
         Ok(page) => Ok::<_, Infallible>(text_of(&page)),
         // Browsers have an "error" of their own.

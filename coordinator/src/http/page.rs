@@ -53,7 +53,9 @@ const DUPLICATES: &[(&str, &str)] = sources![
     "duplicate_review.js",
     "duplicates.js",
 ];
-const OTHERS: &[(&str, &str)] = sources!["index.html", "style.css", "duplicates.css"];
+/// The same of the live wall.
+const EVENTS: &[(&str, &str)] = sources!["events.js"];
+const OTHERS: &[(&str, &str)] = sources!["index.html", "style.css", "duplicates.css", "events.css"];
 
 /// Name and content of each served file.
 static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
@@ -61,9 +63,17 @@ static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
     let others = OTHERS.iter().map(|(name, source)| (*name, small(name, source).into()));
     let shared = SCRIPTS.iter().map(|(name, _)| module(name)).collect::<Vec<_>>().join(", ");
     let app = format!("{}export {{ {shared} }};\n", joined(SCRIPTS));
-    let view = joined(DUPLICATES);
-    let view = format!("import {{ {shared} }} from './app.js';\n{view}export const {{ open }} = of_duplicates;\n");
-    others.chain([("app.js", compact(&app).into()), ("duplicates.js", compact(&view).into())]).collect()
+    let view = |name, scripts| {
+        let (scripts, own) = (joined(scripts), module(name));
+        (
+            name,
+            compact(&format!("import {{ {shared} }} from './app.js';\n{scripts}export const {{ open }} = {own};\n"))
+                .into(),
+        )
+    };
+    others
+        .chain([("app.js", compact(&app).into()), view("duplicates.js", DUPLICATES), view("events.js", EVENTS)])
+        .collect()
 });
 
 /// All scripts as one, because browsers take longer for many files than for one.
@@ -212,7 +222,7 @@ mod tests {
     fn every_file_of_the_folder_is_served() {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
         let there: BTreeSet<_> = folder.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
-        let named = SCRIPTS.iter().chain(DUPLICATES).chain(OTHERS);
+        let named = SCRIPTS.iter().chain(DUPLICATES).chain(EVENTS).chain(OTHERS);
         assert_eq!(there, named.map(|(name, _)| (*name).to_owned()).collect());
         for (name, _) in FILES.iter() {
             assert_ne!(kind(name), "application/octet-stream", "{name}");
@@ -228,7 +238,7 @@ mod tests {
         let one = "const of_a = (() => {\nconst $ = 1;\nasync function c() {}\nreturn { $, c };\n})();\n\
                    const of_d = (() => {\nconst { $, c: e } = of_a;\ne($);\nreturn {  };\n})();\n";
         assert_eq!(joined(&scripts), one);
-        let all = joined(SCRIPTS) + &joined(DUPLICATES);
+        let all = joined(SCRIPTS) + &joined(DUPLICATES) + &joined(EVENTS);
         for (at, line) in all.lines().enumerate() {
             assert!(!line.starts_with("import ") && !line.starts_with("export "), "{line}");
             let Some((_, module)) = line.strip_suffix(';').and_then(|line| line.split_once(" = of_")) else { continue };
@@ -254,8 +264,9 @@ mod tests {
 
     #[test]
     fn the_page_stays_small() {
-        for (is_loaded_later, limit) in [(false, 117_000), (true, 39_000)] {
-            let files = FILES.iter().filter(|(name, _)| name.starts_with("duplicates.") == is_loaded_later);
+        let view_of = |name: &str| ["duplicates.", "events."].into_iter().find(|view| name.starts_with(view));
+        for (view, limit) in [(None, 119_000), (Some("duplicates."), 39_000), (Some("events."), 10_000)] {
+            let files = FILES.iter().filter(|(name, _)| view_of(name) == view);
             let bytes: usize = files.map(|(_, content)| content.len()).sum();
             assert!(bytes < limit, "{bytes}");
         }

@@ -133,6 +133,34 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
+    async fn project_embedding(
+        &self,
+        _: Request<node::ProjectEmbeddingRequest>,
+    ) -> Result<Response<node::ProjectEmbeddingResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn read_projection(
+        &self,
+        _: Request<node::ReadProjectionRequest>,
+    ) -> Result<Response<node::ReadProjectionResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn announce_subscription(
+        &self,
+        _: Request<node::AnnounceSubscriptionRequest>,
+    ) -> Result<Response<node::AnnounceSubscriptionResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn list_group_events(
+        &self,
+        _: Request<node::ListGroupEventsRequest>,
+    ) -> Result<Response<node::ListGroupEventsResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
     async fn read_model_file(
         &self,
         _: Request<node::ReadModelFileRequest>,

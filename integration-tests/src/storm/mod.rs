@@ -1,11 +1,12 @@
 //! Storms: random faults from a seed while clients work, followed by checks.
 //!
 //! [`schedule`] chooses the faults (pure), [`inject`] injects them into a cluster, [`load`] has the clients, and [`after_storm`] the
-//! checks at the end. [`filling`] is a storm of its own, for jobs.
+//! checks at the end. [`filling`] and [`events`] are storms of their own, for jobs and for subscriptions.
 
 pub mod after_storm;
 mod attempts;
 mod client;
+pub mod events;
 pub mod filling;
 pub mod inject;
 pub mod load;

@@ -2,6 +2,7 @@
 
 mod boxes;
 mod duplicates;
+mod live;
 pub(crate) mod models;
 
 use anyhow::{Result, ensure};
@@ -57,6 +58,7 @@ pub(crate) async fn check(port: u16, omma: &Omma) -> Result<()> {
     thousand_pictures::check(&mut browser, port, omma).await?;
     duplicates::check(&mut browser, port).await?;
     boxes::check(&mut browser, port).await?;
+    live::check(&mut browser, port).await?;
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
 }

@@ -18,10 +18,11 @@ use serde_json::{Value, json};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Routes that only read, although their method is not GET.
-const READS: [&str; 5] = [
+const READS: [&str; 6] = [
     "POST /v1/collections/{collection}/backup",
     "POST /v1/collections/{collection}/copies",
     "POST /v1/collections/{collection}/get",
+    "POST /v1/collections/{collection}/recommend",
     "POST /v1/collections/{collection}/search",
     "POST /v1/collections/{collection}/search/batch",
 ];
@@ -29,9 +30,12 @@ const READS: [&str; 5] = [
 /// Routes that write without a request id: a file's digest and a model's files say what is meant.
 const BY_CONTENT: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
 
-/// Routes that need a finished job; `duplicates.rs` repeats them.
-const OF_DUPLICATES: [&str; 2] =
-    ["POST /v1/collections/{collection}/duplicates", "POST /v1/collections/{collection}/duplicates/decisions"];
+/// Routes that need many images or a finished job; `duplicates.rs` and `learning.rs` repeat them.
+const ELSEWHERE: [&str; 3] = [
+    "POST /v1/collections/{collection}/duplicates",
+    "POST /v1/collections/{collection}/duplicates/decisions",
+    "POST /v1/collections/{collection}/learn",
+];
 
 /// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
 struct Case {
@@ -56,6 +60,8 @@ const DROP: &str = "DELETE collections/$/vectors/v";
 const FOLLOW: &str = r#"POST collections/$/vectors {"vector": {"model": "efficientnet-lite0", "background": true}}"#;
 const PAUSE: &str = "POST jobs/JOB/pause";
 const RESUME: &str = "POST jobs/JOB/resume";
+const WATCH: &str = r#"PUT collections/$/subscriptions/s {"embedding": [1, 0], "min_score": 0}"#;
+const UNWATCH: &str = "DELETE collections/$/subscriptions/s";
 const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
 const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 
@@ -78,7 +84,9 @@ const OF_IMAGES: [(&str, &str); 7] = [
 
 /// `NODE` is a node without replicas, `SPARE` a drained one.
 #[rustfmt::skip]
-const OTHERS: [Case; 17] = [
+const OTHERS: [Case; 19] = [
+    Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE], write: WATCH, between: &[UNWATCH] },
+    Case { route: "DELETE /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, WATCH], write: UNWATCH, between: &[WATCH] },
     Case { route: "POST /v1/collections/{collection}/vectors", before: &[CREATE], write: ADD, between: &[DROP] },
     Case { route: "DELETE /v1/collections/{collection}/vectors/{vector}", before: &[CREATE, ADD], write: DROP, between: &[ADD] },
     Case { route: "POST /v1/jobs/{job_id}/pause", before: &[CREATE, FOLLOW], write: PAUSE, between: &[RESUME] },
@@ -156,7 +164,8 @@ impl Api {
                 .iter()
                 .map(|job| json!([job["job_id"], job["state"] == "paused"])),
         );
-        for read in ["GET aliases", "GET models", "GET collections/$/images", "GET collections/$-2/images"] {
+        let of_case = ["GET collections/$/images", "GET collections/$-2/images", "GET collections/$/subscriptions"];
+        for read in ["GET aliases", "GET models"].into_iter().chain(of_case) {
             state.push(self.send(read, name, "").await?.1);
         }
         // Without what a job that follows may change meanwhile.
@@ -215,7 +224,7 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
                 .map(|case| case.0)
                 .chain(OTHERS.iter().map(|case| case.route))
                 .chain(READS)
-                .chain(OF_DUPLICATES)
+                .chain(ELSEWHERE)
                 .chain(BY_CONTENT);
             ensure!(known.any(|known| known == route), "{route} has no case");
         }

@@ -6,6 +6,7 @@
 //! cargo build --workspace --bins
 //! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_storms
 //! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_jobs
+//! OMMA_STORMS=10 cargo test --workspace --test cluster storms -- --ignored --nocapture many_subscriptions
 //! OMMA_KILLS=1000 cargo test --workspace --test cluster storms -- --ignored --nocapture many_kills
 //! ```
 
@@ -16,7 +17,7 @@ use anyhow::{Context, Result};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
-use omma_integration_tests::storm::{Report, StormOptions, cluster_options, filling, run};
+use omma_integration_tests::storm::{Report, StormOptions, cluster_options, events, filling, run};
 use omma_integration_tests::vectors::seed;
 use serde_json::json;
 
@@ -78,14 +79,37 @@ async fn jobs_go_on_and_store_no_stale_vector() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn each_matching_write_is_one_event() -> Result<()> {
+    let storm =
+        StormOptions { seed: seed("events"), lasts: Duration::from_secs(12), clients: CLIENTS, only_kills: false };
+    let (writes, events) = events::run(cluster_options("event_storm"), &storm).await?;
+    note!("storm with subscriptions: {writes} writes, {events} events");
+    Ok(())
+}
+
+/// As many long storms as `OMMA_STORMS` says.
+fn long_storms(test: &str) -> impl Iterator<Item = StormOptions> {
+    let (storms, first) = (std::env::var("OMMA_STORMS").ok().and_then(|v| v.parse().ok()).unwrap_or(5), seed(test));
+    let storm = |seed| StormOptions { seed, lasts: Duration::from_secs(40), clients: CLIENTS, only_kills: false };
+    (0..storms).map(move |i| storm(first.wrapping_add(i)))
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a minute for each storm; see the file's head"]
 async fn many_jobs() -> Result<()> {
-    let (storms, first) =
-        (std::env::var("OMMA_STORMS").ok().and_then(|v| v.parse().ok()).unwrap_or(5), seed("many_jobs"));
-    for seed in (0..storms).map(|i| first.wrapping_add(i)) {
-        let storm = StormOptions { seed, lasts: Duration::from_secs(40), clients: CLIENTS, only_kills: false };
+    for storm in long_storms("many_jobs") {
         let (fills, writes) = filling::run(cluster_options("many_jobs"), &storm).await?;
-        note!("storm with jobs: seed {seed}, {fills} fills, {writes} writes");
+        note!("storm with jobs: seed {}, {fills} fills, {writes} writes", storm.seed);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a minute for each storm; see the file's head"]
+async fn many_subscriptions() -> Result<()> {
+    for storm in long_storms("many_subscriptions") {
+        let (writes, events) = events::run(cluster_options("many_subscriptions"), &storm).await?;
+        note!("storm with subscriptions: seed {}, {writes} writes, {events} events", storm.seed);
     }
     Ok(())
 }

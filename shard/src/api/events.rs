@@ -39,7 +39,8 @@ impl ShardApi {
         let after = after.ok_or_else(|| errors::missing("after"))?;
         let read = self.begin_read(header, Some(Barrier::Linearizable), client, deadline).await?;
         blocking(move || {
-            let (found, mut budget) = (read.state.events(&after, count as usize)?, ResponseBudget::new(&read.node, client));
+            let (found, mut budget) =
+                (read.state.events(&after, count as usize)?, ResponseBudget::new(&read.node, client));
             budget.take(&found)?;
             Ok(budget.attach_to(found))
         })

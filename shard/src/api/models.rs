@@ -35,14 +35,22 @@ impl ShardApi {
         Ok(PrepareModelResponse { vector_space: self.node.models.prepare(&model).await? })
     }
 
-    pub(super) async fn project(&self, request: ProjectEmbeddingRequest, _: Deadline) -> ApiResult<ProjectEmbeddingResponse> {
+    pub(super) async fn project(
+        &self,
+        request: ProjectEmbeddingRequest,
+        _: Deadline,
+    ) -> ApiResult<ProjectEmbeddingResponse> {
         let ProjectEmbeddingRequest { projection, embedding } = request;
         let matrix = self.node.models.projections.get(&projection.unwrap_or_default()).await?;
         let embedding = blocking(move || matrix.apply(&embedding, embedding.len() / size_of::<f32>())).await?;
         Ok(ProjectEmbeddingResponse { embedding })
     }
 
-    pub(super) async fn projection(&self, request: ReadProjectionRequest, _: Deadline) -> ApiResult<ReadProjectionResponse> {
+    pub(super) async fn projection(
+        &self,
+        request: ReadProjectionRequest,
+        _: Deadline,
+    ) -> ApiResult<ReadProjectionResponse> {
         let matrix = self.node.models.projections.get(&request.projection.unwrap_or_default()).await?;
         Ok(ReadProjectionResponse { numbers: blocking(move || matrix.to_bytes()).await })
     }

@@ -26,7 +26,7 @@ pub use read::count::MAX_DELETES;
 pub use read::duplicates::{Scan, Unmatched};
 pub use read::expiry::Expiry;
 pub use read::get::StoredPicture;
-pub use read::lacking::{Lacking, FillInput};
+pub use read::lacking::{FillInput, Lacking};
 pub use read::list::ListOptions;
 pub use read::ranking::{ImageQuery, VectorTerm};
 pub use read::recall;

@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity};
+use omma_proto::internal::v1::{
+    Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity, SubscriptionEntry,
+};
+use omma_proto::v1::Subscription;
 
 use super::state::Effect;
 
@@ -33,7 +36,10 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
     // Filters and embeddings may be large.
     match &mut command.command {
         Some(Command::StartDeletion(start)) => start.filter = None,
-        Some(Command::CreateSubscription(new)) => *new = Default::default(),
+        Some(Command::CreateSubscription(new)) => {
+            let short = |own| Subscription { text: String::new(), image_id: String::new(), filter: None, ..own };
+            *new = SubscriptionEntry { subscription: new.subscription.take().map(short), ..Default::default() };
+        }
         _ => {}
     }
     let (collection, job_id) = (Some(effect.collection.clone()), effect.job_id);

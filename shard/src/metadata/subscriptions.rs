@@ -38,9 +38,15 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     let at = at.ok_or(MetadataRefusal::CollectionNotFound)?;
     let mut vectors = metadata.collections[at].collection.iter().flat_map(|collection| &collection.vectors);
     let vector = vectors.find(|vector| vector.id == new.vector_id).ok_or(MetadataRefusal::VectorNotFound)?;
-    let fits = vector.vector_space.as_ref().is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len());
+    let fits = vector
+        .vector_space
+        .as_ref()
+        .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len());
     let retention = new.subscription.as_ref().and_then(|subscription| subscription.retention);
-    if !fits || check_collection_name(name_of(&new)).is_err() || !retention.is_some_and(|kept| (1..1 << 32).contains(&kept.seconds)) {
+    if !fits
+        || check_collection_name(name_of(&new)).is_err()
+        || !retention.is_some_and(|kept| (1..1 << 32).contains(&kept.seconds))
+    {
         return Err(MetadataRefusal::Invalid);
     }
     if known.iter().any(|other| name_of(other) == name_of(&new)) {

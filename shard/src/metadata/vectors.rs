@@ -44,8 +44,9 @@ pub(super) fn insert(
     let is_twin =
         |known: &NamedVector| (regions || !model.is_empty()) && known.regions == regions && has_same_source(known);
     if let Some(known) = collection.vectors.iter().find(|known| known.name == name || is_twin(known)) {
-        let is_it =
-            has_same_source(known) && known.projection == projection && (&known.name, known.background, known.regions) == (&name, background, regions);
+        let is_it = has_same_source(known)
+            && known.projection == projection
+            && (&known.name, known.background, known.regions) == (&name, background, regions);
         return if is_it { Ok(known.id) } else { Err(MetadataRefusal::VectorExists) };
     }
     if collection.vectors.len() >= MAX_VECTORS {
@@ -68,8 +69,13 @@ pub(super) fn insert(
 }
 
 /// Checks that a projection maps the embeddings of `source` into `space`.
-fn check_projection(projection: &Projection, source: &NamedVector, space: Option<&VectorSpace>) -> Result<(), MetadataRefusal> {
-    let [from, to] = [source.vector_space.as_ref(), space].map(|space| space.map_or(0, |space| u64::from(space.dimension)));
+fn check_projection(
+    projection: &Projection,
+    source: &NamedVector,
+    space: Option<&VectorSpace>,
+) -> Result<(), MetadataRefusal> {
+    let [from, to] =
+        [source.vector_space.as_ref(), space].map(|space| space.map_or(0, |space| u64::from(space.dimension)));
     let fits = projection.numbers.is_empty() && projection.size_bytes == from * (1 + to) * size_of::<f32>() as u64;
     (fits && !source.regions && source.projection.is_none()).then_some(()).ok_or(MetadataRefusal::Invalid)
 }
@@ -82,7 +88,8 @@ pub(crate) fn projections(metadata: &Metadata) -> impl Iterator<Item = &Projecti
 
 /// Checks that the cluster has room for the projections of a new or `changed` collection.
 pub(super) fn check_projections(metadata: &Metadata, changed: &Collection) -> Result<(), MetadataRefusal> {
-    let others = metadata.collections.iter().flat_map(|entry| &entry.collection).filter(|other| other.uid != changed.uid);
+    let others =
+        metadata.collections.iter().flat_map(|entry| &entry.collection).filter(|other| other.uid != changed.uid);
     let vectors = others.chain([changed]).flat_map(|collection| &collection.vectors);
     let sizes: Vec<u64> = vectors.filter_map(|vector| Some(vector.projection.as_ref()?.size_bytes)).collect();
     let has_room = sizes.len() <= MAX_PROJECTIONS.0 && sizes.iter().sum::<u64>() <= MAX_PROJECTIONS.1;
@@ -113,7 +120,8 @@ pub(super) fn add(metadata: &mut Metadata, add: AddVector) -> Applied {
 /// Drops a vector, with its regions, their jobs and perhaps its model. The leaders of the shard groups then remove its embeddings.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropVector) -> Applied {
     let uid = live_entry(metadata, &drop.collection)?.collection.get_or_insert_default().uid;
-    let watched: Vec<VectorId> = subscriptions::of_collection(metadata, uid).iter().map(|entry| entry.vector_id).collect();
+    let watched: Vec<VectorId> =
+        subscriptions::of_collection(metadata, uid).iter().map(|entry| entry.vector_id).collect();
     let collection = live_entry(metadata, &drop.collection)?.collection.get_or_insert_default();
     let at = collection.vectors.iter().position(|v| v.name == drop.vector).ok_or(MetadataRefusal::VectorNotFound)?;
     let mut sources = collection.vectors.iter().filter_map(|vector| source_of(vector, &collection.vectors));
@@ -125,7 +133,8 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropVector) -> Applied {
             v.name != drop.vector && !v.model.is_empty() && !v.regions && v.state() == VectorState::Ready
         };
         let source = source_of(&collection.vectors[at], &collection.vectors);
-        let next = source.or(collection.vectors.iter().rfind(can_take_over)).ok_or(MetadataRefusal::VectorInUse)?.name.clone();
+        let next =
+            source.or(collection.vectors.iter().rfind(can_take_over)).ok_or(MetadataRefusal::VectorInUse)?.name.clone();
         set_default(collection, &next)?;
     }
     let dropped = collection.vectors.remove(at);

@@ -51,7 +51,12 @@ pub(crate) struct Models {
 impl Models {
     pub(crate) fn new(loader: Loader) -> Self {
         let loader = Arc::new(loader);
-        Self { projections: Projections::new(loader.clone()), loader, entries: RwLock::default(), has_started: AtomicBool::new(false) }
+        Self {
+            projections: Projections::new(loader.clone()),
+            loader,
+            entries: RwLock::default(),
+            has_started: AtomicBool::new(false),
+        }
     }
 
     pub(crate) fn files(&self) -> Arc<ModelFiles> {

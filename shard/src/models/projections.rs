@@ -113,7 +113,9 @@ mod tests {
     #[test]
     fn each_view_is_centred_multiplied_and_scaled() {
         let matrix = Matrix(vec![0.0, 0.0, 1.0, 3.0, 0.0, 0.0, 0.0, 0.0, -4.0]);
-        let of = |numbers: &[f32]| matrix.apply(&vector::to_bytes(numbers), 3).map(|bytes| vector::from_bytes(&bytes).unwrap());
+        let of = |numbers: &[f32]| {
+            matrix.apply(&vector::to_bytes(numbers), 3).map(|bytes| vector::from_bytes(&bytes).unwrap())
+        };
         let (mut numbers, mut expected) = (vec![1.0, 0.0, 0.0], vec![0.6, 0.8]);
         regions::push(&mut numbers, WHOLE, &[0.0, 0.0, 1.0]);
         regions::push(&mut expected, WHOLE, &[0.5f32.sqrt(); 2]);

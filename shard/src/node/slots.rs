@@ -14,8 +14,9 @@ use omma_common::limits::SUBSCRIPTIONS_FEATURE_LEVEL;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::{
-    EndSlotMove, EventPlace, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest, ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove,
-    StepSlots, StepSlotsRequest, StepSlotsResponse, SwitchSlots,
+    EndSlotMove, EventPlace, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest,
+    ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove, StepSlots, StepSlotsRequest,
+    StepSlotsResponse, SwitchSlots,
 };
 use tokio::time::Instant;
 use tonic::Status;

@@ -50,7 +50,8 @@ impl Watchlist {
             let embeddings: BTreeMap<VectorId, Vec<f32>> = record.embeddings.iter().map(numbers).collect();
             for (entry, query) in &self.entries {
                 let best = |vector| best_part(query, embeddings.get(&vector)?);
-                let region = best(entry.regions_id).map(|(cosine, place)| (discounted(cosine, entry.missing_score), place));
+                let region =
+                    best(entry.regions_id).map(|(cosine, place)| (discounted(cosine, entry.missing_score), place));
                 let best = best(entry.vector_id).into_iter().chain(region).reduce(|a, b| if b.0 > a.0 { b } else { a });
                 if let Some(((score, r#box), wanted)) = best.zip(entry.subscription.as_ref())
                     && score >= wanted.min_score

@@ -48,7 +48,9 @@ impl Node {
     ) -> Result<Vec<PutRecord>, ApiError> {
         records.iter_mut().for_each(|record| sixteen_bits::round(record, vectors));
         for vector in vectors {
-            let Some((source, projection)) = source_of(vector, vectors).zip(vector.projection.as_ref()) else { continue };
+            let Some((source, projection)) = source_of(vector, vectors).zip(vector.projection.as_ref()) else {
+                continue;
+            };
             let (source_id, dimension) = (source.id, source.vector_space.as_ref().map_or(0, |space| space.dimension));
             if records.iter().all(|record| !record.embeddings.contains_key(&source_id)) {
                 continue;

@@ -67,7 +67,9 @@ pub(super) fn merge(
     let oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut().filter(|log| !log.is_empty()).min_by_key(|log| log[0].put_micros)?.pop_front()
     };
-    for StoredEvent { place, image_id, score, r#box, put_micros, .. } in std::iter::from_fn(|| oldest(&mut logs)).take(count) {
+    for StoredEvent { place, image_id, score, r#box, put_micros, .. } in
+        std::iter::from_fn(|| oldest(&mut logs)).take(count)
+    {
         cursor.keys.extend(place.map(|place| (place.origin, place.key)));
         let (seconds, nanos) = (put_micros.div_euclid(1_000_000), put_micros.rem_euclid(1_000_000) as i32 * 1_000);
         let time = Some(prost_types::Timestamp { seconds, nanos });
@@ -92,7 +94,9 @@ mod tests {
             ..Default::default()
         };
         let log = |&(origin, forgotten, keys): &(GroupId, u64, &[u64])| {
-            Vec::from_iter([event(origin, 0, forgotten)].into_iter().chain(keys.iter().map(|key| event(origin, *key, 0))))
+            Vec::from_iter(
+                [event(origin, 0, forgotten)].into_iter().chain(keys.iter().map(|key| event(origin, *key, 0))),
+            )
         };
         (group, ListGroupEventsResponse { events: logs.iter().flat_map(log).collect(), last_key: 99 })
     }
@@ -104,7 +108,11 @@ mod tests {
         let (page, next) = merge(&start, cursor, answers, count);
         assert_eq!(read_cursor(&page.cursor).unwrap().as_ref(), Some(&next));
         assert!(page.events.last().is_none_or(|last| last.cursor == page.cursor));
-        (page.events.iter().map(|event| event.id.as_str()).collect::<Vec<_>>().join(" "), page.missed, Start::After(next))
+        (
+            page.events.iter().map(|event| event.id.as_str()).collect::<Vec<_>>().join(" "),
+            page.missed,
+            Start::After(next),
+        )
     }
 
     #[test]

@@ -51,7 +51,8 @@ pub(super) async fn read(
     let mut embeddings = get::embeddings(reader, source, ids.concat()).await?;
     let unknown: Vec<&String> = ids.iter().flatten().filter(|id| !embeddings.contains_key(*id)).collect();
     let classes = ids.iter().map(|ids| Vec::from_iter(ids.iter().filter_map(|id| embeddings.remove(id))));
-    let (classes, singles): (Vec<_>, Vec<_>) = classes.filter(|class| !class.is_empty()).partition(|class| class.len() > 1);
+    let (classes, singles): (Vec<_>, Vec<_>) =
+        classes.filter(|class| !class.is_empty()).partition(|class| class.len() > 1);
     let answer = pb::LearnVectorResponse {
         source: source.name.clone(),
         image_count: classes.iter().map(Vec::len).sum::<usize>() as u32,
@@ -67,7 +68,8 @@ pub(super) async fn read(
 /// Why there is too little to learn from, if that is so.
 fn too_few(found: &pb::LearnVectorResponse) -> Option<String> {
     let (images, classes) = (found.image_count as usize, found.class_count as usize);
-    let mut problem = format!("names {images} usable images in {classes} classes; learning needs {MIN_IMAGES} in {MIN_CLASSES}");
+    let mut problem =
+        format!("names {images} usable images in {classes} classes; learning needs {MIN_IMAGES} in {MIN_CLASSES}");
     if let Some(first) = found.unknown_ids.first() {
         problem += &format!(". {} ids, such as {first:.40?}, are of no image", found.unknown_count);
     }
@@ -108,7 +110,10 @@ async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels
 /// Up to `most` ids, by class. Their order is that of their hashes: names tell too much, such as which photos were taken in a row.
 fn sample(labels: &Labels, most: usize) -> Vec<Vec<String>> {
     let mut classes = BTreeMap::<&str, Vec<String>>::new();
-    labels.iter().filter(|(_, label)| !label.is_empty()).for_each(|(id, label)| classes.entry(label).or_default().push(id.clone()));
+    labels
+        .iter()
+        .filter(|(_, label)| !label.is_empty())
+        .for_each(|(id, label)| classes.entry(label).or_default().push(id.clone()));
     let (hash, mut room) = (|id: &String| *blake3::hash(id.as_bytes()).as_bytes(), most);
     let mut classes: Vec<Vec<String>> = classes.into_values().collect();
     classes.iter_mut().for_each(|ids| ids.sort_by_cached_key(hash));
@@ -129,7 +134,8 @@ mod tests {
     fn a_sample_keeps_the_shares_of_large_classes_and_all_of_small_ones() {
         let class = |i: usize| ["a", "b", "c"][usize::from(i >= 900) + usize::from(i >= 996)];
         let labels: Labels = (0..1000).map(|i| (i.to_string(), class(i).to_owned())).collect();
-        let sizes = |most| Vec::from_iter(std::collections::BTreeSet::from_iter(sample(&labels, most).iter().map(Vec::len)));
+        let sizes =
+            |most| Vec::from_iter(std::collections::BTreeSet::from_iter(sample(&labels, most).iter().map(Vec::len)));
         assert_eq!(sizes(5000), [4, 96, 900]);
         assert!(matches!(sizes(500)[..], [2..=4, 46..=48, 448..=450]), "{:?}", sizes(500));
     }

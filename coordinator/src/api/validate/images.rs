@@ -110,7 +110,10 @@ fn named_embeddings(field: &str, image: &mut NewImage, collection: &Collection) 
         collection_name(field, name)?;
         let (vector, field) = (collection.whole_vector(field, name)?, format!("{field}[{name:?}]"));
         if let Some(projection) = &vector.projection {
-            return Err(ApiError::field(field, format!("is derived from the vector {:?}: leave it out", projection.source)));
+            return Err(ApiError::field(
+                field,
+                format!("is derived from the vector {:?}: leave it out", projection.source),
+            ));
         }
         let has_picture = image.amend || matches!(image.content, Some(Content::Picture(_)));
         if has_picture && !vector.model.is_empty() {

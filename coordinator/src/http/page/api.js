@@ -125,7 +125,7 @@ export const store = (name, id, file) => json(at(name, `/images/${coded(id)}`), 
 /** Removes the type of a file that the browser does not recognise as a picture. The server then looks at the bytes. */
 const asPicture = (blob) => (blob.type.startsWith('image/') ? blob : new Blob([blob]));
 
-const base64 = (blob) => new Promise((resolve, reject) => {
+export const base64 = (blob) => new Promise((resolve, reject) => {
   const reader = new FileReader();
   reader.onload = () => resolve(reader.result.split(',')[1]);
   reader.onerror = () => reject(reader.error);
@@ -142,6 +142,12 @@ export async function search(name, parts, { signal, models, ...options }) {
   if (first.picture && !others.length) return json(path({ ...options, ...(first.box && { box: first.box }) }), { method: 'POST', body: asPicture(first.picture), signal });
   if (first.picture) parts = [{ ...first, picture: await base64(first.picture) }, ...others];
   return json(path(), posted({ ...options, ...(others.length || first.weight ? { parts } : first) }, { signal }));
+}
+
+/** Hits for several liked pictures, as the answer to a search. */
+export async function recommend(name, asked, signal) {
+  const answer = await json(at(name, '/recommend?consistency=any'), posted(asked, { signal }));
+  return { ...answer, vectors: [answer.vector] };
 }
 
 /** A page of the pictures, ordered by id: `{ images, next_page_token }`. */

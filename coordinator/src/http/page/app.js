@@ -12,7 +12,7 @@ import { choosePicture, takePictures } from './picture_input.js';
 import { ALIKE, answerTo, hasQuery, pictureOf } from './query.js';
 import { addressOf, readAddress } from './route.js';
 import { knowSource } from './thumbnails.js';
-import { $, say, travel } from './ui.js';
+import { $, el, say, travel } from './ui.js';
 import { addPictures } from './upload.js';
 import { Viewer } from './viewer.js';
 import { Wall, expect } from './wall.js';
@@ -26,8 +26,8 @@ let loading = null;
 const latest = () => loading ?? current;
 let turn = 0;
 let running = null;
-/** The promised view of the duplicates, once it was asked for. */
-let duplicates = null;
+/** The promised views whose scripts are loaded when they are first needed. */
+const later = { duplicates: null, events: null };
 
 const info = (name = current?.collection) => known.find((one) => one.name === name);
 const wall = new Wall($('#hits'), panel, { open: (hit) => openHit(hit.id), act: (what, hit, tile) => act(what, hit.id, $('img', tile)) });
@@ -227,26 +227,29 @@ async function take(files) {
 
 function leaveView() {
   const { collection } = readAddress().state;
-  // The view of the duplicates may have gone to another collection.
+  // The view may have gone to another collection.
   const state = current && (!collection || collection === current.collection) ? current : null;
   history.pushState(historyOf(state), '', addressOf(state ?? stateFrom({ collection })));
   return restoreFromUrl();
 }
 
-/** Shows or leaves the view of the duplicates. Its script is loaded when it is first needed. */
-async function showDuplicates({ view, kind, state }) {
-  if (view !== 'duplicates') return duplicates?.then((loaded) => loaded?.leave());
+/** Shows or leaves one of the `later` views. */
+async function showLater(name, { view, kind, state }) {
+  if (view !== name) return later[name]?.then((loaded) => loaded?.leave());
   // Earlier answers may have pictures that are hidden now.
   const changed = () => states.forEach((one) => { one.stale = hasQuery(one); });
-  duplicates ??= import('./duplicates.js').then(({ open }) => open($('#duplicates'), changed)).catch(() => {
-    $('#duplicates').textContent = 'This view could not be loaded. Please reload the page.';
+  later[name] ??= Promise.all([
+    import(`./${name}.js`),
+    new Promise((onload, onerror) => { document.head.append(el('link', { rel: 'stylesheet', href: `page/${name}.css`, onload, onerror })); }),
+  ]).then(([{ open }]) => open($(`#${name}`), changed)).catch(() => {
+    $(`#${name}`).textContent = 'This view could not be loaded. Please reload the page.';
   });
   const collection = info(state.collection)?.name ?? await firstFull();
   await refresh(collection);
-  const loaded = await duplicates;
+  const loaded = await later[name];
   if (readAddress().view !== view) return;
   showPlace(known, collection);
-  loaded?.show(collection, kind);
+  loaded?.show(collection, kind, current?.collection === collection ? current : state);
 }
 
 /** The first collection that has pictures, if one of the first ten does; otherwise the first. */
@@ -261,13 +264,13 @@ async function firstFull() {
 /** Shows the state in the URL. Restores earlier states. `ahead`: the promised answer, if the search has started already. */
 async function restoreFromUrl(ahead) {
   const to = readAddress();
-  for (const view of ['search', 'cluster', 'duplicates']) {
+  for (const view of ['search', 'cluster', ...Object.keys(later)]) {
     const isShown = view === (to.view ?? 'search');
     $(`#${view}`).hidden = !isShown;
-    document.body.classList.toggle(`at-${view}`, isShown);
   }
+  document.body.classList.toggle('away', Boolean(to.view));
   cluster.show(to.view === 'cluster');
-  showDuplicates(to);
+  for (const name in later) showLater(name, to);
   if (to.view) return;
   const state = states.get(history.state?.key);
   const was = viewer.id;
@@ -340,7 +343,7 @@ for (const link of [$('#home'), $('#back')]) {
 $('#choose').addEventListener('click', choosePicture);
 startBar({
   choose: (collection) => {
-    if (readAddress().view) return location.assign(`${addressOf(stateFrom({ collection }))}#/duplicates`);
+    if (readAddress().view) return location.assign(`${addressOf(stateFrom({ collection }))}#/${readAddress().view}`);
     const { query, image, part, text, alike, distinct } = latest();
     return go({ collection, text, alike, distinct, ...(query?.file && { query, image, part }) });
   },

@@ -41,6 +41,7 @@ export function showPlace(known, collection) {
   const total = Number(chosen?.image_count ?? NaN);
   $('#place').hidden = !known.length;
   for (const part of ['#ask', '#only', '#to-duplicates']) $(part).hidden = total === 0 || !known.length;
+  $('#to-events').hidden = !known.length;
   const list = $('#collection');
   // Replacing the options would close an open list.
   const names = ({ name, value }) => name || value;

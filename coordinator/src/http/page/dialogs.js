@@ -31,7 +31,7 @@ access.explain = ({ status, message }) => {
 /** Letters are not shortcuts. Typed letters go into the search field, wherever the focus is. */
 export function startKeys() {
   addEventListener('keydown', (event) => {
-    if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input:not([type=checkbox]), select') || $('dialog[open], .at-duplicates')) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input:not([type=checkbox]), select') || $('dialog[open], .away')) return;
     if (event.key === '?') $('#keys').showModal();
     if (!/^[\p{L}/]$/u.test(event.key)) return;
     $('#text').focus();

@@ -171,8 +171,4 @@ class DuplicatesView {
   }
 }
 
-/** Makes the view, once its styles are there. */
-export async function open(root, changed) {
-  await new Promise((onload, onerror) => { document.head.append(el('link', { rel: 'stylesheet', href: 'page/duplicates.css', onload, onerror })); });
-  return new DuplicatesView(root, changed);
-}
+export const open = (root, changed) => new DuplicatesView(root, changed);

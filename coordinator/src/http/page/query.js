@@ -1,6 +1,6 @@
 // Turns a state of the page into a search. A state is:
 // { collection, filter, query: null | { like } | { file, name }, image, part, text, marks: [{ id, way }], models, alike, distinct, answer, scroll }.
-import { list, search } from './api.js';
+import { list, recommend, search } from './api.js';
 import { cutOut } from './crop.js';
 import { thumbnail } from './thumbnails.js';
 
@@ -9,6 +9,8 @@ const LARGE = 4e6;
 const LARGE_IF_FRAMED = 3e5;
 /** Weight of a mark; the query has weight 1. */
 const WEIGHTS = { more: 1, less: -0.5 };
+/** Each interest is a search for so many hits. */
+const RECOMMENDED = 200;
 /** Hits with at least this relevance match their query. The server sees to that, for every calibrated model. */
 export const ALIKE = 0.5;
 
@@ -59,6 +61,15 @@ export async function answerTo(state, signal) {
   const { collection, filter, query, text, marks, models, alike, distinct } = state;
   const narrowed = filter ? { filter } : {};
   if (!hasQuery(state)) return all(collection, narrowed, signal);
+  const marked = (wanted) => marks.filter(({ way }) => way === wanted).map(({ id }) => id);
+  const dislikes = marked('less');
+  const likes = [query?.like, ...marked('more')].filter((id) => id && !dislikes.includes(id));
+  // The sum of boots and a teapot is neither.
+  if (likes.length > 1 && !(text || query?.file || state.part || models[1])) {
+    const answer = await recommend(collection, { likes, dislikes, k: RECOMMENDED, vector: models[0], distinct, ...narrowed }, signal);
+    const are = (fit) => answer.hits.filter(({ relevance }) => !(relevance < ALIKE) === fit);
+    return { ...answer, hits: [...are(true), ...(alike ? [] : are(false))] };
+  }
   const parts = [
     query && await target(state),
     text && { text },

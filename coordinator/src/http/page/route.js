@@ -20,7 +20,7 @@ export function readAddress() {
     distinct: given.has('distinct'),
   };
   // Without a view, the page shows the pictures.
-  const [, view, kind] = /^#\/(cluster|duplicates)(?:\/(\w+))?$/.exec(location.hash || `#/${given.get('view')}`) ?? [];
+  const [, view, kind] = /^#\/(cluster|duplicates|events)(?:\/([\w.-]+))?$/.exec(location.hash || `#/${given.get('view')}`) ?? [];
   return { view, kind, state, show: given.get('show') };
 }
 

@@ -61,7 +61,7 @@ export class Viewer {
       pair.firstChild.style.flexGrow = mine.width / mine.height;
       theirs.style.flexGrow = 1.5 * (small.ratio ?? 1);
     }
-    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)));
+    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)), hit?.because_of && fact('Because of', hit.because_of));
     const sign = (text, title, onclick, disabled) => el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(this.closeButton, pair, el('div', { className: 'about' },
       el('div', {}, el('div', { className: 'name' }, el('h2', { id: 'viewer-name' }, id), el('button', { className: 'plain', 'aria-label': 'Copy the id', onclick: () => copy(id) }, 'Copy')), facts),

@@ -9,6 +9,7 @@ use omma_proto::v1::image_service_client::ImageServiceClient;
 use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::search_service_client::SearchServiceClient;
+use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
 use tonic::Status;
 
 use super::As;
@@ -164,6 +165,35 @@ impl As<'_> {
                 to.search_copies(pb::SearchCopiesRequest { collection, ..Default::default() }).await.map(drop)
             }
             "ListCopies" => to.list_copies(pb::ListCopiesRequest { collection, ..Default::default() }).await.map(drop),
+            other => self.call_learning_or_subscriptions(other, collection).await,
+        }
+    }
+
+    async fn call_learning_or_subscriptions(&self, rpc: &str, collection: String) -> Result<(), Status> {
+        let (mut vectors, mut search) =
+            (CollectionServiceClient::new(self.link()), SearchServiceClient::new(self.link()));
+        let mut to = SubscriptionServiceClient::new(self.link());
+        match rpc {
+            "LearnVector" => {
+                vectors.learn_vector(pb::LearnVectorRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "GetProjection" => {
+                vectors.get_projection(pb::GetProjectionRequest { collection, ..Default::default() }).await.map(drop)
+            }
+            "Recommend" => search.recommend(pb::RecommendRequest { collection, ..Default::default() }).await.map(drop),
+            "CreateSubscription" => to
+                .create_subscription(pb::CreateSubscriptionRequest { collection, ..Default::default() })
+                .await
+                .map(drop),
+            "ListSubscriptions" => to.list_subscriptions(pb::ListSubscriptionsRequest { collection }).await.map(drop),
+            "DeleteSubscription" => to
+                .delete_subscription(pb::DeleteSubscriptionRequest { collection, ..Default::default() })
+                .await
+                .map(drop),
+            "ListEvents" => to.list_events(pb::ListEventsRequest { collection, ..Default::default() }).await.map(drop),
+            "FollowEvents" => {
+                to.follow_events(pb::FollowEventsRequest { collection, ..Default::default() }).await.map(drop)
+            }
             other => panic!("{other} is new: add a call of it here"),
         }
     }

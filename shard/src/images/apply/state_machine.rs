@@ -20,7 +20,8 @@ use bytes::Bytes;
 use omma_common::vector;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DigestMark, EventPlace, ImageCommand, ImageOutcome, ImageRefusal, KeyedEmbedding, StoredCollection, StoredEvent, StoredOutcome, StoredRecord,
+    DigestMark, EventPlace, ImageCommand, ImageOutcome, ImageRefusal, KeyedEmbedding, StoredCollection, StoredEvent,
+    StoredOutcome, StoredRecord,
 };
 use prost::Message;
 

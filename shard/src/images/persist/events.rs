@@ -29,7 +29,11 @@ pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut Stored
     digest::add(&mut collection.events_digest, -digest::of_event(collection.uid, event));
 }
 
-pub(in crate::images) fn event(table: &TableView, uid: u64, place: EventPlace) -> Result<Option<StoredEvent>, StateError> {
+pub(in crate::images) fn event(
+    table: &TableView,
+    uid: u64,
+    place: EventPlace,
+) -> Result<Option<StoredEvent>, StateError> {
     table.get(keys::event(uid, place))?.map(|value| open_message("event", &value)).transpose()
 }
 

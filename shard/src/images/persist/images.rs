@@ -88,7 +88,8 @@ impl Images {
         }
         Ok(Some(Image {
             etag,
-            needs_picture: may_need_picture && vectors().any(|(id, v)| !v.is_supplied && v.source_id == 0 && !embeddings.contains_key(id)),
+            needs_picture: may_need_picture
+                && vectors().any(|(id, v)| !v.is_supplied && v.source_id == 0 && !embeddings.contains_key(id)),
             embedding: returned(FIRST_VECTOR).transpose()?,
             embeddings: named.collect::<Result<_, _>>()?,
             id: stored.id,

@@ -1,6 +1,8 @@
 //! Reads events: for their readers, for their removal, and for the group that takes them over.
 
-use omma_proto::internal::v1::{AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, StoredEvent, VectorSet};
+use omma_proto::internal::v1::{
+    AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, StoredEvent, VectorSet,
+};
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::state_machine::emptied;
@@ -44,7 +46,8 @@ impl ImageState {
     pub fn events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
         let (data, uid, subscription_id) = (self.data(), after.collection_uid, after.subscription_id);
         let (last_key, table) = (keys::record_key(data.applied(), RECORDS_PER_COMMAND - 1), data.table.view());
-        let (logs, mut events) = ((EventPlace { subscription_id, origin: 0, key: 0 }, EventPlace { subscription_id, ..END }), Vec::new());
+        let (logs, mut events) =
+            ((EventPlace { subscription_id, origin: 0, key: 0 }, EventPlace { subscription_id, ..END }), Vec::new());
         each_log(&table, uid, logs, |head| {
             let known = after.keys.get(&place_of(&head).origin).map_or(0, |key| *key).max(head.forgotten_key);
             let next = events_after(&table, uid, &head, known).take(count).collect::<Result<Vec<_>, _>>()?;
@@ -88,7 +91,10 @@ impl ImageState {
             if !events.is_empty() {
                 let vectors = collection.vectors.iter().map(|(id, vector)| (*id, emptied(vector))).collect();
                 let vectors = Some(VectorSet { last_id: collection.last_vector_id, vectors });
-                return Ok(Some((collection.uid, AdoptEvents { vectors, quantization: collection.quantization, events })));
+                return Ok(Some((
+                    collection.uid,
+                    AdoptEvents { vectors, quantization: collection.quantization, events },
+                )));
             }
         }
         Ok(None)

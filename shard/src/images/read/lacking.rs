@@ -67,7 +67,8 @@ impl ImageState {
             let lacks = slots.contains(slot_of(id)) && embedding(vector, record)?.is_none();
             Ok::<_, StateError>(lacks && (source.is_none() || embedding(filled.source_id, record)?.is_some()))
         };
-        let total = source.map_or(collection.image_count, |source| source.image_count).saturating_sub(filled.image_count);
+        let total =
+            source.map_or(collection.image_count, |source| source.image_count).saturating_sub(filled.image_count);
         let (mut found, mut bytes) = (Lacking { cursor, is_end: true, total, ..Lacking::default() }, 0);
         if total == 0 {
             return Ok(found);

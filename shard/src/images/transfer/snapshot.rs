@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::{Bytes, BytesMut};
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
-    EventPlace, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotRemoval, SnapshotStart, StoredCollection,
+    EventPlace, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotRemoval, SnapshotStart,
+    StoredCollection,
 };
 use prost::Message;
 
@@ -150,7 +151,8 @@ impl Receiver {
             }
             Item::Event(SnapshotEvent { collection_uid, event }) => {
                 let collection = self.collections.get_mut(&collection_uid);
-                let (collection, event) = collection.zip(event).ok_or_else(|| damaged("an event belongs to no collection"))?;
+                let (collection, event) =
+                    collection.zip(event).ok_or_else(|| damaged("an event belongs to no collection"))?;
                 write_event(&mut self.batch, collection, &event);
             }
             Item::Record(record) => return self.record(record),

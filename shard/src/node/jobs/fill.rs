@@ -19,7 +19,7 @@ use omma_proto::v1::{NamedVector, PutEffect};
 
 use super::{STEP_TIME, Step};
 use crate::group::state_machine::StateError;
-use crate::images::{Lacking, FillInput};
+use crate::images::{FillInput, Lacking};
 use crate::node::encoders::request_for;
 use crate::node::{blocking, vectors};
 use crate::runtime::cores;
@@ -56,10 +56,11 @@ impl Step<'_> {
             (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
             self.node.check_can_store(self.shard, uid, Deadline::after(Duration::ZERO)).await?;
             let turn = self.turns.fills.acquire().await;
-            let embeddings = match source_of(&filled, entry.collection.as_ref().map_or(&[], |collection| &collection.vectors)) {
-                Some(source) => self.project(&inputs, source, &filled).await?,
-                None => self.encode(&inputs, &filled).await,
-            };
+            let embeddings =
+                match source_of(&filled, entry.collection.as_ref().map_or(&[], |collection| &collection.vectors)) {
+                    Some(source) => self.project(&inputs, source, &filled).await?,
+                    None => self.encode(&inputs, &filled).await,
+                };
             drop(turn);
             unusable = self.store(vector, &inputs, embeddings).await?;
         }
@@ -104,9 +105,15 @@ impl Step<'_> {
     }
 
     /// The projection of each input.
-    async fn project(&self, inputs: &[FillInput], source: &NamedVector, vector: &NamedVector) -> Result<Vec<Result<Bytes, ApiError>>, ApiError> {
+    async fn project(
+        &self,
+        inputs: &[FillInput],
+        source: &NamedVector,
+        vector: &NamedVector,
+    ) -> Result<Vec<Result<Bytes, ApiError>>, ApiError> {
         let matrix = self.node.models.projections.get(&vector.projection.clone().unwrap_or_default()).await?;
-        let (inputs, dimension) = (inputs.to_vec(), source.vector_space.as_ref().map_or(0, |space| space.dimension as usize));
+        let (inputs, dimension) =
+            (inputs.to_vec(), source.vector_space.as_ref().map_or(0, |space| space.dimension as usize));
         Ok(blocking(move || inputs.iter().map(|input| matrix.apply(&input.bytes, dimension)).collect()).await)
     }
 
@@ -136,7 +143,8 @@ impl Step<'_> {
         }
         if !records.is_empty() {
             let (entry, _) = self.collection(vector)?;
-            let records = self.node.finish_records(records, &entry.collection.clone().unwrap_or_default().vectors).await?;
+            let records =
+                self.node.finish_records(records, &entry.collection.clone().unwrap_or_default().vectors).await?;
             let (effects, index) = vectors::put(self.shard, &entry, records).await?;
             self.done_count = effects.iter().filter(|effect| **effect == PutEffect::Replaced as i32).count() as u64;
             self.part.applied_index = index;

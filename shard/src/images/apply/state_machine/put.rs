@@ -8,7 +8,8 @@ use omma_common::ids::VectorId;
 use omma_common::regions;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    EventPlace, ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredEvent, StoredRecord, StoredVector, SubscriptionMatch, VectorSet,
+    EventPlace, ImageOutcome, ImageRefusal, PutRecord, PutRecords, SlotState, StoredEvent, StoredRecord, StoredVector,
+    SubscriptionMatch, VectorSet,
 };
 use omma_proto::v1::PutEffect;
 
@@ -69,7 +70,8 @@ impl PendingChanges<'_> {
             };
             let is_stored = matches!(effect, PutEffect::Created | PutEffect::Replaced);
             for SubscriptionMatch { subscription_id, score, r#box } in matches.into_iter().filter(|_| is_stored) {
-                let (place, image_id) = (Some(EventPlace { subscription_id, origin: put.group_id, key }), image_id.clone());
+                let (place, image_id) =
+                    (Some(EventPlace { subscription_id, origin: put.group_id, key }), image_id.clone());
                 self.add_event(uid, StoredEvent { place, image_id, score, r#box, put_micros: now, forgotten_key: 0 });
             }
             effects.push(effect as i32);

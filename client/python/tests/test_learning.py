@@ -1,0 +1,71 @@
+"""Tests labels, recommendations and subscriptions."""
+
+import asyncio
+import threading
+import time
+import warnings
+from datetime import timedelta
+
+import numpy as np
+import pytest
+
+import omma
+from omma import errors
+from tests.drawing import draw
+
+
+def test_what_differs_within_classes_is_learned_away(db: omma.Client) -> None:
+    things, rng = db.collection("labelled", create=True, dimension=20), np.random.default_rng(1)
+    centres, spread = rng.normal(size=(10, 20)), np.array([6] * 3 + [0.4] * 17)
+    things.ingest((str(n), centres[n % 10] + spread * rng.normal(size=20), {"kind": n % 10}) for n in range(200))
+    with pytest.warns(UserWarning, match="1 ids are of no image, such as 'gone'"):
+        tried = things.learn({str(n): n % 10 for n in range(200)} | {"gone": 1}, dry_run=True)
+    assert (tried.model, tried.job_id, tried.images, len(things.info().models)) == ("", None, 200, 1)
+    learned = things.learn("kind")
+    before, after = (learned.new_classes[method].mean_average_precision for method in ("none", learned.method))
+    assert after > before + 0.2 and f"{after:.3f}" in repr(learned)
+    model = things.info().models[things.info().default_model]
+    assert (model.name, model.learned_from, model.supplied) == ("learned", "default", False)
+    assert {hit["kind"] for hit in things.search(like="3")} == {3}
+
+    hits = things.recommend(["1", "11", "2"], ["21"], k=6)
+    assert {(hit["kind"], int(hit.because_of) % 10) for hit in hits} == {(1, 1), (2, 2)}
+    assert list(hits.to_pandas()["because_of"]) == [hit.because_of for hit in hits]
+    assert len({hit["kind"] for hit in things.search(like="3", k=3, diversity=1)}) > 1
+    with pytest.raises(errors.InvalidArgumentError, match="learning needs 40"):
+        things.learn({"1": "a", "2": "a"})
+
+
+def test_a_waiting_reader_gets_a_new_image(db: omma.Client, photos: omma.Collection) -> None:
+    photos.put("old", draw(1))
+    created = photos.subscriptions.create("ones", draw(1), min_score=0.99, where={"camera": 1})
+    assert photos.subscriptions.list() == [created] and created.keep == timedelta(days=7)
+    writer = threading.Timer(0.3, lambda: photos.ingest((f"{n}", draw(1 + n // 2), {"camera": n % 2}) for n in range(4)))
+    writer.start()
+    event = next(photos.subscriptions.events("ones"))
+    writer.join()
+    assert (event.id, event.after_gap, [*photos.subscriptions.events("ones", event.cursor, wait=False)]) == ("1", False, [])
+
+    async def read() -> list[str]:
+        async with omma.aio.connect(db.address) as other:
+            return [event.id async for event in (await other.collection(photos.name)).subscriptions.events("ones", wait=False)]
+
+    assert asyncio.run(read()) == ["1"]
+    photos.subscriptions.delete("ones")
+    with pytest.raises(errors.NotFoundError, match="no subscription"):
+        next(photos.subscriptions.events("ones"))
+
+
+def test_a_late_reader_is_told_what_it_has_missed(db: omma.Client) -> None:
+    things = db.collection("short-lived", create=True, dimension=2)
+    things.subscriptions.create("all", [1.0, 0.0], min_score=-1, keep=timedelta(seconds=3))
+    things.put("read", [1.0, 0.0])
+    cursor, deadline = next(things.subscriptions.events("all")).cursor, time.monotonic() + 60
+    things.put("missed", [1.0, 0.0])
+    with warnings.catch_warnings(action="error"):
+        while [*things.subscriptions.events("all", wait=False)]:
+            assert time.monotonic() < deadline
+            time.sleep(0.2)
+    things.put("new", [1.0, 0.0])
+    with pytest.warns(UserWarning, match="were missed"):
+        assert [(e.id, e.after_gap) for e in things.subscriptions.events("all", cursor, wait=False)] == [("new", True)]

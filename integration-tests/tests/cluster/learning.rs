@@ -1,0 +1,130 @@
+//! Learned vectors and recommendations, from the command line and between nodes.
+
+use anyhow::{Context, Result, ensure};
+use omma_client::attributes::integer;
+use omma_client::proto::{LearnVectorRequest, NewImage, NewVector, Projection, VectorSpace};
+use omma_common::vector::to_bytes;
+use omma_integration_tests::client::{ids, request_id, vector_image};
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::vectors::{generator, unit_vector};
+use omma_proto::v1::query::Target;
+use serde_json::Value;
+
+use crate::home::{Home, PATIENCE};
+use crate::slots::{set_groups, shared};
+
+const DIMENSION: usize = 24;
+const CLASSES: usize = 10;
+
+/// The images `range` of some that take turns by class. Their first three numbers differ far more than their classes do.
+fn images(range: std::ops::Range<usize>) -> Vec<NewImage> {
+    let image = |n: usize| {
+        let [class, own] =
+            [(0, n % CLASSES), (1, n)].map(|(seed, part)| unit_vector(&mut generator(seed, part as u64), DIMENSION));
+        let values = (0..DIMENSION).map(|i| class[i] + own[i] * if i < 3 { 6.0 } else { 0.3 }).collect();
+        NewImage {
+            attributes: [("kind".to_owned(), integer((n % CLASSES) as i64))].into(),
+            ..vector_image(&n.to_string(), values)
+        }
+    };
+    range.map(image).collect()
+}
+
+/// The last digit of a field of each hit, which is the class of that image.
+fn classes(answer: &Value, field: &str) -> String {
+    answer["hits"].as_array().into_iter().flatten().filter_map(|hit| hit[field].as_str()?.chars().last()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
+    let home = Home::start("learning").await?;
+    let omma = home.client().await?;
+    omma.create_collection("photos", Some(VectorSpace { id: "own".into(), dimension: DIMENSION as u32 })).await?;
+    omma.put_images("photos", images(0..200)).await?;
+    let found = |query: &str| anyhow::Ok(classes(&home.json(&format!("search {query}"))?, "id"));
+    ensure!(found("--id 3")? != "3".repeat(10));
+
+    let table = |lines: usize| (0..lines).map(|n| format!("{n},c{}\n", n % CLASSES)).collect::<String>();
+    std::fs::write(home.folder.join("few.csv"), format!("id,class\n{}gone,c1\n", table(19)))?;
+    home.fails("learn few.csv", "18 usable images in 9 classes")?;
+    home.fails("learn --label colour", "no string, integer or bool of any image")?;
+    std::fs::write(home.folder.join("all.csv"), format!("id,class\n{}gone,c1\n199,alone\n", table(199)))?;
+    let said = home.says("learn all.csv --dry-run", "Nothing was added")?;
+    ensure!(said.contains("1 id of no image, such as gone") && said.contains("1 class with only one image"), "{said}");
+    home.says("learn --label kind", "It is the default now")?;
+    omma.put_images("photos", images(200..210)).await?;
+    ensure!([found("--id 3")?, found("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
+    home.fails("collection drop-vector photos default", "drop that first")?;
+
+    let recommended = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
+    ensure!(
+        classes(&recommended, "id") == "121721" && classes(&recommended, "because_of") == "121721",
+        "{recommended}"
+    );
+    home.says("recommend 1 gone", "Ignored 1 id")?;
+    home.fails("recommend gone", "none of the likes")?;
+    ensure!(found("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
+
+    home.says("backup photos --to backups", "")?;
+    home.says("collection delete photos", "")?;
+    home.says("restore --from backups", "")?;
+    omma.put_images("photos", images(210..220)).await?;
+    ensure!(found("--id 213")? == "3".repeat(10));
+    home.says("collection drop-vector photos learned", "The default is default")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Result<()> {
+    let home = Home::start("projected_pictures").await?;
+    home.says("index pictures", "")?;
+    let omma = home.client().await?;
+    let source = omma.get_collection("photos").await?.vectors.remove(0);
+    let dimension = source.vector_space.context("no vector space")?.dimension as usize;
+    // No centre, and the first half of the numbers.
+    let numbers = (0..dimension * (1 + dimension / 2)).map(|at| f32::from(at / dimension == at % dimension + 1));
+    let projection = Some(Projection {
+        source: source.name.clone(),
+        numbers: to_bytes(&Vec::from_iter(numbers)),
+        ..Default::default()
+    });
+    let job =
+        omma.add_vector("photos", NewVector { name: "half".into(), projection, ..Default::default() }).await?.job_id;
+    home.says(&format!("jobs wait {job}"), "")?;
+    home.draw(9)?;
+    home.says("index pictures", "")?;
+    for name in ["2.jpg", "9.jpg"] {
+        let found = home.json(&format!("search pictures/{name}"))?;
+        let best = &found["hits"][0];
+        ensure!(found["vectors"][0] == "half" && best["id"] == name && best["score"].as_f64() > Some(0.999), "{found}");
+    }
+    ensure!(home.json("search --text dog")?["vectors"][0] == source.name.as_str());
+    home.says("duplicates", "Looked at 7 images")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no_second_one() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::named("learning")).await?;
+    let client = cluster.client()?;
+    client.create("things", Some(DIMENSION as u32)).await?;
+    client.store("things", images(0..200), PATIENCE).await?;
+    cluster.kill(0)?;
+    client.store("things", images(200..210), PATIENCE).await?;
+    let (collection, label_attribute) = ("things".into(), "kind".into());
+    let request = LearnVectorRequest { collection, label_attribute, request_id: request_id(), ..Default::default() };
+    let first = client.collections().learn_vector(request.clone()).await?.into_inner();
+    client.store("things", images(210..220), PATIENCE).await?;
+    let again = client.collections().learn_vector(request).await?.into_inner();
+    ensure!((&again.vector, again.job_id) == (&first.vector, first.job_id), "{first:?}, then {again:?}");
+    client.wait_for_job(first.job_id, PATIENCE).await?;
+
+    cluster.restart(0)?;
+    set_groups(&client, 2).await?;
+    shared(&cluster, 2).await?;
+    cluster.kill(1)?;
+    client.store("things", images(220..240), PATIENCE).await?;
+    let found = client.search("things", Target::ImageId("233".into()), 23).await?;
+    ensure!(found.vectors == ["learned"] && ids(&found).iter().all(|id| id.ends_with('3')), "{found:?}");
+    Ok(())
+}

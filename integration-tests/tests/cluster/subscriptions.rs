@@ -1,0 +1,53 @@
+//! Subscriptions from the command line. `storms.rs` has them under faults.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use crate::home::{Home, said};
+
+fn events(home: &Home, rest: &str) -> Result<Vec<Value>> {
+    let printed = home.says(&format!("subscription follow twos --no-wait{rest}"), "")?;
+    Ok(printed.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
+    let home = Home::start("subscriptions").await?;
+    let add = |name: &str| {
+        std::fs::copy(home.folder.join("pictures/2.jpg"), home.folder.join("pictures").join(name))?;
+        home.says("index pictures", "")
+    };
+    home.says("index pictures", "")?;
+    home.says("subscription create twos pictures/2.jpg --min-score 0.99", "From now on")?;
+    home.fails("subscription create twos --id 1.jpg", "already")?;
+    home.fails("subscription create other --id gone.jpg", "gone.jpg")?;
+    home.says("subscription create dogs --text dog --where width>9 --keep 1h", "")?;
+    home.says("subscription list", "width>9")?;
+    ensure!(events(&home, "")?.is_empty(), "stored images are no events");
+
+    let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
+    home.draw(9)?;
+    add("first.jpg")?;
+    said(&reader, "first.jpg").await?;
+    home.server.kill()?;
+    home.server.start()?;
+    add("second.jpg")?;
+    said(&reader, "second.jpg").await?;
+    ensure!(reader.log()?.matches("\"cursor\"").count() == 2, "{}", reader.log()?);
+
+    // None of these stores a new image.
+    home.says("collection add-model photos tiny/dinov2", "")?;
+    home.says("duplicates", "")?;
+    home.says("backup photos --to backups", "")?;
+    let all = events(&home, "")?;
+    let cursor = all[0]["cursor"].as_str().context("no cursor")?;
+    ensure!(all.len() == 2 && events(&home, &format!(" --cursor {cursor}"))? == all[1..], "{all:?}");
+    ensure!(events(&home, " --only-new")?.is_empty());
+    home.fails("collection drop-model photos efficientnet-lite0", "drop that first")?;
+
+    home.says("subscription delete twos", "Deleted")?;
+    said(&reader, "no subscription").await?;
+    home.says("subscription create twos --id 2.jpg", "")?;
+    home.fails(&format!("subscription follow twos --cursor {cursor}"), "begin without it")?;
+    Ok(())
+}
