@@ -20,7 +20,7 @@ class Box(NamedTuple):
     height: float
 
 
-def box_of(message: pb.Hit | pb.Relation) -> Box | None:
+def box_of(message: pb.Hit | pb.Relation | pb.Event) -> Box | None:
     """Returns the box of a message, if it has one."""
     box = message.box
     return Box(box.left, box.top, box.width, box.height) if message.HasField("box") else None

@@ -48,7 +48,9 @@ def test_a_waiting_reader_gets_a_new_image(db: omma.Client, photos: omma.Collect
 
     async def read() -> list[str]:
         async with omma.aio.connect(db.address) as other:
-            return [event.id async for event in (await other.collection(photos.name)).subscriptions.events("ones", wait=False)]
+            return [
+                event.id async for event in (await other.collection(photos.name)).subscriptions.events("ones", wait=False)
+            ]
 
     assert asyncio.run(read()) == ["1"]
     photos.subscriptions.delete("ones")

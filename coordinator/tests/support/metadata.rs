@@ -141,6 +141,7 @@ fn create_collection(metadata: &mut node::Metadata, c: node::CreateCollection) -
             };
             metadata.next_collection_uid += 1;
             metadata.collections.push(node::CollectionEntry {
+                last_subscription_id: 0,
                 collection: Some(collection.clone()),
                 deleting: false,
                 last_vector_id: 1,

@@ -29,7 +29,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.draw(9)?;
     add("first.jpg")?;
     said(&reader, "first.jpg").await?;
-    home.server.kill()?;
+    home.server.kill();
     home.server.start()?;
     add("second.jpg")?;
     said(&reader, "second.jpg").await?;

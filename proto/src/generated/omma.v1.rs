@@ -4902,7 +4902,7 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
-        /// has held back. If it is better, it is added as by AddVector. This takes up to a minute.
+        /// has held back. If it is better, it is added as by AddVector. This takes some seconds.
         pub async fn learn_vector(
             &mut self,
             request: impl tonic::IntoRequest<super::LearnVectorRequest>,
@@ -5132,7 +5132,7 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it
-        /// has held back. If it is better, it is added as by AddVector. This takes up to a minute.
+        /// has held back. If it is better, it is added as by AddVector. This takes some seconds.
         async fn learn_vector(
             &self,
             request: tonic::Request<super::LearnVectorRequest>,

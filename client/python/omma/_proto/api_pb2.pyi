@@ -49,6 +49,13 @@ class Quantization(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     QUANTIZATION_I16: _ClassVar[Quantization]
     QUANTIZATION_I8: _ClassVar[Quantization]
 
+class LearningMethod(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    LEARNING_METHOD_UNSPECIFIED: _ClassVar[LearningMethod]
+    LEARNING_METHOD_NONE: _ClassVar[LearningMethod]
+    LEARNING_METHOD_WHITENING: _ClassVar[LearningMethod]
+    LEARNING_METHOD_LDA: _ClassVar[LearningMethod]
+
 class PutEffect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     PUT_EFFECT_UNSPECIFIED: _ClassVar[PutEffect]
@@ -159,6 +166,10 @@ VECTOR_STATE_READY: VectorState
 QUANTIZATION_UNSPECIFIED: Quantization
 QUANTIZATION_I16: Quantization
 QUANTIZATION_I8: Quantization
+LEARNING_METHOD_UNSPECIFIED: LearningMethod
+LEARNING_METHOD_NONE: LearningMethod
+LEARNING_METHOD_WHITENING: LearningMethod
+LEARNING_METHOD_LDA: LearningMethod
 PUT_EFFECT_UNSPECIFIED: PutEffect
 PUT_EFFECT_CREATED: PutEffect
 PUT_EFFECT_REPLACED: PutEffect
@@ -473,7 +484,7 @@ class Collection(_message.Message):
     def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ..., memory_bytes: _Optional[int] = ...) -> None: ...
 
 class NamedVector(_message.Message):
-    __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count", "regions")
+    __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count", "regions", "projection")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -482,6 +493,7 @@ class NamedVector(_message.Message):
     BACKGROUND_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     REGIONS_FIELD_NUMBER: _ClassVar[int]
+    PROJECTION_FIELD_NUMBER: _ClassVar[int]
     name: str
     id: int
     vector_space: VectorSpace
@@ -490,21 +502,40 @@ class NamedVector(_message.Message):
     background: bool
     image_count: int
     regions: bool
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., model: _Optional[str] = ..., state: _Optional[_Union[VectorState, str]] = ..., background: bool = ..., image_count: _Optional[int] = ..., regions: bool = ...) -> None: ...
+    projection: Projection
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., model: _Optional[str] = ..., state: _Optional[_Union[VectorState, str]] = ..., background: bool = ..., image_count: _Optional[int] = ..., regions: bool = ..., projection: _Optional[_Union[Projection, _Mapping]] = ...) -> None: ...
+
+class Projection(_message.Message):
+    __slots__ = ("source", "numbers", "unrelated_score", "alike_score", "digest", "size_bytes")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    UNRELATED_SCORE_FIELD_NUMBER: _ClassVar[int]
+    ALIKE_SCORE_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    numbers: bytes
+    unrelated_score: float
+    alike_score: float
+    digest: bytes
+    size_bytes: int
+    def __init__(self, source: _Optional[str] = ..., numbers: _Optional[bytes] = ..., unrelated_score: _Optional[float] = ..., alike_score: _Optional[float] = ..., digest: _Optional[bytes] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class NewVector(_message.Message):
-    __slots__ = ("name", "model", "vector_space", "background", "regions")
+    __slots__ = ("name", "model", "vector_space", "background", "regions", "projection")
     NAME_FIELD_NUMBER: _ClassVar[int]
     MODEL_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     BACKGROUND_FIELD_NUMBER: _ClassVar[int]
     REGIONS_FIELD_NUMBER: _ClassVar[int]
+    PROJECTION_FIELD_NUMBER: _ClassVar[int]
     name: str
     model: str
     vector_space: VectorSpace
     background: bool
     regions: bool
-    def __init__(self, name: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., regions: bool = ...) -> None: ...
+    projection: Projection
+    def __init__(self, name: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., regions: bool = ..., projection: _Optional[_Union[Projection, _Mapping]] = ...) -> None: ...
 
 class VectorSpace(_message.Message):
     __slots__ = ("id", "dimension")
@@ -637,6 +668,89 @@ class DropVectorResponse(_message.Message):
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     collection: Collection
     def __init__(self, collection: _Optional[_Union[Collection, _Mapping]] = ...) -> None: ...
+
+class LearnVectorRequest(_message.Message):
+    __slots__ = ("collection", "labels", "label_attribute", "source", "name", "all_classes", "dry_run", "request_id")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    LABEL_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ALL_CLASSES_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    labels: _containers.ScalarMap[str, str]
+    label_attribute: str
+    source: str
+    name: str
+    all_classes: bool
+    dry_run: bool
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., label_attribute: _Optional[str] = ..., source: _Optional[str] = ..., name: _Optional[str] = ..., all_classes: bool = ..., dry_run: bool = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class LearnVectorResponse(_message.Message):
+    __slots__ = ("trials", "method", "source", "vector", "job_id", "image_count", "class_count", "unknown_count", "single_count", "unknown_ids")
+    TRIALS_FIELD_NUMBER: _ClassVar[int]
+    METHOD_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    CLASS_COUNT_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SINGLE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_IDS_FIELD_NUMBER: _ClassVar[int]
+    trials: _containers.RepeatedCompositeFieldContainer[Trial]
+    method: LearningMethod
+    source: str
+    vector: str
+    job_id: int
+    image_count: int
+    class_count: int
+    unknown_count: int
+    single_count: int
+    unknown_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, trials: _Optional[_Iterable[_Union[Trial, _Mapping]]] = ..., method: _Optional[_Union[LearningMethod, str]] = ..., source: _Optional[str] = ..., vector: _Optional[str] = ..., job_id: _Optional[int] = ..., image_count: _Optional[int] = ..., class_count: _Optional[int] = ..., unknown_count: _Optional[int] = ..., single_count: _Optional[int] = ..., unknown_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class Trial(_message.Message):
+    __slots__ = ("method", "known_classes", "new_classes")
+    METHOD_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_CLASSES_FIELD_NUMBER: _ClassVar[int]
+    NEW_CLASSES_FIELD_NUMBER: _ClassVar[int]
+    method: LearningMethod
+    known_classes: Quality
+    new_classes: Quality
+    def __init__(self, method: _Optional[_Union[LearningMethod, str]] = ..., known_classes: _Optional[_Union[Quality, _Mapping]] = ..., new_classes: _Optional[_Union[Quality, _Mapping]] = ...) -> None: ...
+
+class Quality(_message.Message):
+    __slots__ = ("precision", "mean_average_precision")
+    PRECISION_FIELD_NUMBER: _ClassVar[int]
+    MEAN_AVERAGE_PRECISION_FIELD_NUMBER: _ClassVar[int]
+    precision: float
+    mean_average_precision: float
+    def __init__(self, precision: _Optional[float] = ..., mean_average_precision: _Optional[float] = ...) -> None: ...
+
+class GetProjectionRequest(_message.Message):
+    __slots__ = ("collection", "vector")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    vector: str
+    def __init__(self, collection: _Optional[str] = ..., vector: _Optional[str] = ...) -> None: ...
+
+class GetProjectionResponse(_message.Message):
+    __slots__ = ("projection",)
+    PROJECTION_FIELD_NUMBER: _ClassVar[int]
+    projection: Projection
+    def __init__(self, projection: _Optional[_Union[Projection, _Mapping]] = ...) -> None: ...
 
 class Alias(_message.Message):
     __slots__ = ("name", "collection")
@@ -991,7 +1105,7 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors", "distinct", "include_hidden", "box", "without_regions")
+    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors", "distinct", "include_hidden", "box", "without_regions", "diversity")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1008,6 +1122,7 @@ class Query(_message.Message):
     INCLUDE_HIDDEN_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_REGIONS_FIELD_NUMBER: _ClassVar[int]
+    DIVERSITY_FIELD_NUMBER: _ClassVar[int]
     picture: bytes
     embedding: Embedding
     image_id: str
@@ -1024,7 +1139,8 @@ class Query(_message.Message):
     include_hidden: bool
     box: BoundingBox
     without_regions: bool
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ..., distinct: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ...) -> None: ...
+    diversity: float
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ..., distinct: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ...) -> None: ...
 
 class WeightedVector(_message.Message):
     __slots__ = ("name", "weight")
@@ -1101,7 +1217,7 @@ class SearchResponse(_message.Message):
     def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., vectors: _Optional[_Iterable[str]] = ..., unseen_count: _Optional[int] = ..., without_regions_count: _Optional[int] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "box", "located")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "box", "located", "because_of")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1123,6 +1239,7 @@ class Hit(_message.Message):
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
     LOCATED_FIELD_NUMBER: _ClassVar[int]
+    BECAUSE_OF_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
@@ -1130,7 +1247,8 @@ class Hit(_message.Message):
     file_attributes: _containers.MessageMap[str, AttributeValue]
     box: BoundingBox
     located: bool
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., located: bool = ...) -> None: ...
+    because_of: str
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., located: bool = ..., because_of: _Optional[str] = ...) -> None: ...
 
 class SearchTimings(_message.Message):
     __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "second_look")
@@ -1181,6 +1299,44 @@ class BatchSearchResult(_message.Message):
     response: SearchResponse
     error: Status
     def __init__(self, response: _Optional[_Union[SearchResponse, _Mapping]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
+
+class RecommendRequest(_message.Message):
+    __slots__ = ("collection", "likes", "dislikes", "k", "filter", "vector", "diversity", "distinct", "consistency", "session_tokens", "include_attributes")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    LIKES_FIELD_NUMBER: _ClassVar[int]
+    DISLIKES_FIELD_NUMBER: _ClassVar[int]
+    K_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    DIVERSITY_FIELD_NUMBER: _ClassVar[int]
+    DISTINCT_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    likes: _containers.RepeatedScalarFieldContainer[str]
+    dislikes: _containers.RepeatedScalarFieldContainer[str]
+    k: int
+    filter: Filter
+    vector: str
+    diversity: float
+    distinct: bool
+    consistency: Consistency
+    session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
+    include_attributes: bool
+    def __init__(self, collection: _Optional[str] = ..., likes: _Optional[_Iterable[str]] = ..., dislikes: _Optional[_Iterable[str]] = ..., k: _Optional[int] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., vector: _Optional[str] = ..., diversity: _Optional[float] = ..., distinct: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_attributes: bool = ...) -> None: ...
+
+class RecommendResponse(_message.Message):
+    __slots__ = ("hits", "unknown_ids", "vector", "unseen_count")
+    HITS_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_IDS_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    UNSEEN_COUNT_FIELD_NUMBER: _ClassVar[int]
+    hits: _containers.RepeatedCompositeFieldContainer[Hit]
+    unknown_ids: _containers.RepeatedScalarFieldContainer[str]
+    vector: str
+    unseen_count: int
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., vector: _Optional[str] = ..., unseen_count: _Optional[int] = ...) -> None: ...
 
 class DrainNodeRequest(_message.Message):
     __slots__ = ("node", "request_id")
@@ -1780,6 +1936,150 @@ class CopiesOfImage(_message.Message):
     id: str
     copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
     def __init__(self, id: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
+
+class Subscription(_message.Message):
+    __slots__ = ("name", "text", "image_id", "vector", "min_score", "filter", "retention", "create_time")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    RETENTION_FIELD_NUMBER: _ClassVar[int]
+    CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    text: str
+    image_id: str
+    vector: str
+    min_score: float
+    filter: Filter
+    retention: _duration_pb2.Duration
+    create_time: _timestamp_pb2.Timestamp
+    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., vector: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+
+class Event(_message.Message):
+    __slots__ = ("id", "score", "box", "time", "cursor")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SCORE_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    TIME_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    score: float
+    box: BoundingBox
+    time: _timestamp_pb2.Timestamp
+    cursor: str
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ...) -> None: ...
+
+class CreateSubscriptionRequest(_message.Message):
+    __slots__ = ("collection", "name", "picture", "text", "image_id", "embedding", "box", "vector", "filter", "min_score", "min_relevance", "retention", "request_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
+    EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
+    MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
+    RETENTION_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    name: str
+    picture: bytes
+    text: str
+    image_id: str
+    embedding: Embedding
+    box: BoundingBox
+    vector: str
+    filter: Filter
+    min_score: float
+    min_relevance: float
+    retention: _duration_pb2.Duration
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., name: _Optional[str] = ..., picture: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., vector: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class CreateSubscriptionResponse(_message.Message):
+    __slots__ = ("subscription",)
+    SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    subscription: Subscription
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ...) -> None: ...
+
+class ListSubscriptionsRequest(_message.Message):
+    __slots__ = ("collection",)
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    def __init__(self, collection: _Optional[str] = ...) -> None: ...
+
+class ListSubscriptionsResponse(_message.Message):
+    __slots__ = ("subscriptions",)
+    SUBSCRIPTIONS_FIELD_NUMBER: _ClassVar[int]
+    subscriptions: _containers.RepeatedCompositeFieldContainer[Subscription]
+    def __init__(self, subscriptions: _Optional[_Iterable[_Union[Subscription, _Mapping]]] = ...) -> None: ...
+
+class DeleteSubscriptionRequest(_message.Message):
+    __slots__ = ("collection", "subscription", "request_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    subscription: str
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class DeleteSubscriptionResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListEventsRequest(_message.Message):
+    __slots__ = ("collection", "subscription", "cursor", "only_new", "page_size", "wait")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    WAIT_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    subscription: str
+    cursor: str
+    only_new: bool
+    page_size: int
+    wait: _duration_pb2.Duration
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ..., page_size: _Optional[int] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+
+class ListEventsResponse(_message.Message):
+    __slots__ = ("events", "cursor", "missed")
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    MISSED_FIELD_NUMBER: _ClassVar[int]
+    events: _containers.RepeatedCompositeFieldContainer[Event]
+    cursor: str
+    missed: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., cursor: _Optional[str] = ..., missed: bool = ...) -> None: ...
+
+class FollowEventsRequest(_message.Message):
+    __slots__ = ("collection", "subscription", "cursor", "only_new")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    subscription: str
+    cursor: str
+    only_new: bool
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ...) -> None: ...
+
+class FollowEventsResponse(_message.Message):
+    __slots__ = ("events", "cursor", "missed")
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    MISSED_FIELD_NUMBER: _ClassVar[int]
+    events: _containers.RepeatedCompositeFieldContainer[Event]
+    cursor: str
+    missed: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., cursor: _Optional[str] = ..., missed: bool = ...) -> None: ...
 
 class ErrorInfo(_message.Message):
     __slots__ = ("reason", "domain", "metadata")

@@ -20,7 +20,9 @@ from omma._values import check_ids, check_number, check_text
 from omma._sync._batches import answers
 from omma._sync._calls import warn_about_unknown
 from omma._sync._duplicates import Duplicates
+from omma._sync._learning import CollectionLearning
 from omma._sync._models import CollectionModels
+from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import NotFoundError
 from omma.results import CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
@@ -30,7 +32,7 @@ _PAGE_SIZE = 250
 _MAX_PAGE_SIZE = 1000
 
 
-class Collection(CollectionWrites, CollectionModels):
+class Collection(CollectionWrites, CollectionModels, CollectionLearning):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
@@ -38,8 +40,8 @@ class Collection(CollectionWrites, CollectionModels):
 
     `where` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See `Where`.
 
-    `CollectionWrites` has the methods that store and delete images, and `CollectionModels` those that add and drop models
-    and regions.
+    `CollectionWrites` has the methods that store and delete images, `CollectionModels` those that add and drop models and
+    regions, and `CollectionLearning` has `learn` and `recommend`.
     """
 
     def __repr__(self) -> str:
@@ -49,6 +51,11 @@ class Collection(CollectionWrites, CollectionModels):
     def duplicates(self) -> Duplicates:
         """Finds duplicates and copies, and stores decisions about them."""
         return Duplicates(self._connection, self.name)
+
+    @property
+    def subscriptions(self) -> Subscriptions:
+        """Stores queries, and tells of each new image that matches one."""
+        return Subscriptions(self._connection, self.name)
 
     def info(self) -> CollectionInfo:
         """Returns the properties and the number of images. Raises NotFoundError if the collection does not exist."""
@@ -92,6 +99,7 @@ class Collection(CollectionWrites, CollectionModels):
         group_by: str | None = None,
         group_size: int = 1,
         distinct: bool = False,
+        diversity: float | None = None,
         hidden: bool = False,
         without_regions: bool = False,
         accuracy: float | None = None,
@@ -120,6 +128,7 @@ class Collection(CollectionWrites, CollectionModels):
         - `min_relevance`: the lowest relevance to return, from 0 to 1. With 0.5, only images that really match remain.
         - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per product.
         - `distinct`: only the best hit of each group that `duplicates.find` has found. Not together with `group_by`.
+        - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, that counts as much as their scores.
         - `hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if the collection has regions.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
@@ -130,7 +139,7 @@ class Collection(CollectionWrites, CollectionModels):
         support text, or is not calibrated for `min_relevance`.
         """
         target = {"picture": picture, "like": like, "text": text, "embedding": embedding, "more": more, "less": less}
-        options = {"parts": parts, "model": model, "k": k, "where": where, "accuracy": accuracy}
+        options = {"parts": parts, "model": model, "k": k, "where": where, "accuracy": accuracy, "diversity": diversity}
         least = {"min_score": min_score, "min_relevance": min_relevance}
         grouping = {"group_by": group_by, "group_size": group_size, "distinct": distinct, "hidden": hidden}
         regions = {"box": box, "without_regions": without_regions}

@@ -72,7 +72,9 @@ class Subscriptions:
                 request.picture = content
             else:
                 request.embedding.CopyFrom(content)
-        answer = await self._connection.call("SubscriptionService/CreateSubscription", request, pb.CreateSubscriptionResponse)
+        answer = await self._connection.call(
+            "SubscriptionService/CreateSubscription", request, pb.CreateSubscriptionResponse
+        )
         return Subscription._from_proto(answer.subscription)
 
     async def list(self) -> builtins.list[Subscription]:
@@ -87,7 +89,9 @@ class Subscriptions:
         request.request_id = new_request_id()
         await self._connection.call("SubscriptionService/DeleteSubscription", request, pb.DeleteSubscriptionResponse)
 
-    async def events(self, name: str, cursor: str = "", *, only_new: bool = False, wait: bool = True) -> AsyncIterator[Event]:
+    async def events(
+        self, name: str, cursor: str = "", *, only_new: bool = False, wait: bool = True
+    ) -> AsyncIterator[Event]:
         """Yields the events of a subscription, and then each new one as it comes.
 
         - `cursor`: `Event.cursor` of the last event that you have dealt with. Default: from the oldest one that is kept.

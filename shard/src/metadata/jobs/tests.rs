@@ -13,7 +13,7 @@ struct Cluster(Metadata);
 
 fn vector(model: &str, background: bool) -> NewVector {
     let vector_space = Some(VectorSpace { id: model.into(), dimension: 4 });
-    NewVector { name: model.into(), model: model.into(), vector_space, background, regions: false }
+    NewVector { name: model.into(), model: model.into(), vector_space, background, ..NewVector::default() }
 }
 
 impl Cluster {
