@@ -3,12 +3,14 @@
 //! Within-class covariance normalisation (Hatch et al., 2006) multiplies by the inverse of a root of the covariance within classes.
 //! Linear discriminant analysis then keeps the directions in which the means of the classes differ.
 
-use nalgebra::{DMatrix, DVector};
+use nalgebra::DVector;
 
-use crate::Matrix;
+use crate::{Matrix, products};
 
 /// Most dimensions that the analysis keeps.
 const MAX_DISCRIMINANTS: usize = 256;
+/// Steps of the search for the best of more dimensions than that.
+const ITERATIONS: usize = 4;
 
 /// How a projection is fitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,26 +74,58 @@ impl Scatter {
 
     /// `shrinkage` is added to each variance: the fewer images there are, the less the small ones can be trusted.
     pub(crate) fn whitening(&self, shrinkage: f32) -> Option<Projection> {
-        let identity = Matrix::identity(self.centre.len(), self.centre.len());
-        let root = (&self.within + &identity * shrinkage).cholesky()?.unpack();
-        Some(Projection { centre: self.centre.clone(), matrix: root.solve_lower_triangular(&identity)? })
+        let shrunk = &self.within + Matrix::from_diagonal_element(self.centre.len(), self.centre.len(), shrinkage);
+        Some(Projection { centre: self.centre.clone(), matrix: inverse_root(shrunk)? })
     }
 
     /// The analysis after a [`Scatter::whitening`]; `None` if fewer than two directions tell the classes apart.
     pub(crate) fn lda(&self, whitening: &Projection) -> Option<Projection> {
-        let means: DMatrix<f64> = (&whitening.matrix * &self.means).cast();
-        // Both products have the same eigenvalues. The smaller one is quicker.
-        let has_few_classes = means.ncols() < means.nrows();
-        let scatter = if has_few_classes { means.transpose() * &means } else { &means * means.transpose() };
-        let eigen = scatter.try_symmetric_eigen(1e-9, 100 * means.nrows())?;
-        let (values, mut kept) = (&eigen.eigenvalues, Vec::from_iter(0..eigen.eigenvalues.len()));
-        kept.retain(|one| values[*one] > 1e-6 * values.max());
-        kept.sort_by(|a, b| values[*b].total_cmp(&values[*a]));
-        kept.truncate(MAX_DISCRIMINANTS);
-        let vectors = eigen.eigenvectors.select_columns(&kept);
-        let mut directions = if has_few_classes { means * vectors } else { vectors };
-        directions.column_iter_mut().for_each(|mut direction| _ = direction.normalize_mut());
-        let matrix = directions.transpose().cast::<f32>() * &whitening.matrix;
-        (kept.len() > 1).then(|| Projection { centre: self.centre.clone(), matrix })
+        let means = &whitening.matrix * &self.means;
+        let all = (means.ncols() - 1).min(means.nrows());
+        let kept = Some(all.min(MAX_DISCRIMINANTS)).filter(|kept| *kept > 1)?;
+        // Any basis of the leading eigenvectors gives the same cosines. Subspace iteration finds one (Halko et al., 2011).
+        let mut directions = means.columns(0, kept).into_owned().qr().q();
+        for _ in 0..if kept < all { ITERATIONS } else { 0 } {
+            directions = (&means * products(&means, &directions)).qr().q();
+        }
+        Some(Projection { centre: self.centre.clone(), matrix: products(&directions, &whitening.matrix) })
+    }
+}
+
+/// The inverse of the Cholesky factor of a covariance. By halves, most of the work is in products, which are twenty times as quick.
+fn inverse_root(covariance: Matrix) -> Option<Matrix> {
+    let (size, half) = (covariance.nrows(), covariance.nrows() / 2);
+    if size <= 64 {
+        return covariance.cholesky()?.unpack().solve_lower_triangular(&Matrix::identity(size, size));
+    }
+    let first = inverse_root(covariance.view_range(..half, ..half).into_owned())?;
+    let factor = covariance.view_range(half.., ..half) * first.transpose();
+    let second = inverse_root(covariance.view_range(half.., half..) - &factor * factor.transpose())?;
+    let mut root = Matrix::zeros(size, size);
+    root.view_range_mut(half.., ..half).copy_from(&-(&second * factor * &first));
+    root.view_range_mut(..half, ..half).copy_from(&first);
+    root.view_range_mut(half.., half..).copy_from(&second);
+    Some(root)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::SmallRng;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    #[test]
+    fn the_quick_ways_give_what_the_definitions_do() {
+        let (mut rng, size) = (SmallRng::seed_from_u64(1), MAX_DISCRIMINANTS + 45);
+        // The classes differ little in the first 45 dimensions.
+        let means = Matrix::from_fn(size, 900, |row, _| rng.random_range(-1.0..1.0) * if row < 45 { 0.1 } else { 1.0 });
+        let (within, identity) = (&means * means.transpose(), Matrix::identity(size, size));
+        let root = inverse_root(within.clone()).unwrap();
+        assert!((&root * &within * root.transpose() - &identity).amax() < 1e-3);
+
+        let scatter = Scatter { centre: DVector::zeros(size), within, means };
+        let kept = scatter.lda(&Projection { centre: DVector::zeros(size), matrix: identity }).unwrap().matrix;
+        assert!(kept.nrows() == MAX_DISCRIMINANTS && kept.columns(0, 45).norm_squared() < 0.1);
     }
 }

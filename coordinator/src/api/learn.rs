@@ -28,8 +28,10 @@ pub(super) async fn learn(
 ) -> Result<pb::LearnVectorResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
     validate::collection_name("collection", &request.collection)?;
-    if !request.name.is_empty() {
-        validate::collection_name("name", &request.name)?;
+    for (field, name) in
+        [("name", &request.name), ("source", &request.source)].into_iter().filter(|(_, name)| !name.is_empty())
+    {
+        validate::collection_name(field, name)?;
     }
     labels::check(&request)?;
     let map = context.cluster().fresh_map(context.deadline).await?;

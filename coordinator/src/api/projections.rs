@@ -13,11 +13,15 @@ use super::{any_node, models, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 
+/// Size of the numbers of the largest projection.
+const MAX_BYTES: usize = MAX_PROJECTED_DIMENSION * (MAX_PROJECTED_DIMENSION + 1) * size_of::<f32>();
+
 pub(super) async fn get(
     context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::GetProjectionRequest>,
 ) -> Result<pb::GetProjectionResponse, ApiError> {
+    validate::collection_name("vector", &request.vector)?;
     let projection = collection.vector("vector", &request.vector)?.projection.clone();
     let projection = projection.ok_or_else(|| ApiError::field("vector", "is no projection"))?;
     let request = node::ReadProjectionRequest { projection: Some(projection.clone()) };
@@ -72,6 +76,9 @@ fn completed(path: &str, new: pb::NewVector, vectors: &[pb::NewVector]) -> Resul
         return Err(ApiError::field(field("projection"), "cannot be combined with model, background or regions"));
     }
     let projection = new.projection.unwrap_or_default();
+    validate::bytes_at_most(&field("projection.numbers"), projection.numbers.len(), "projection bytes", MAX_BYTES)?;
+    validate::bytes_at_most(&field("projection.digest"), projection.digest.len(), "digest bytes", blake3::OUT_LEN)?;
+    validate::collection_name(&field("projection.source"), &projection.source)?;
     let source = vectors.iter().find(|v| v.name == projection.source && !v.regions && v.projection.is_none());
     let problem = "must name an earlier vector of the collection, which is neither regions nor a projection";
     let source = source.and_then(|source| source.vector_space.as_ref());

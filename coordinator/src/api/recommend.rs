@@ -81,6 +81,7 @@ fn checked<'a>(
         return Err(ApiError::field(format!("dislikes[{i}]"), "is among the likes, too"));
     }
     let name = if request.vector.is_empty() { &collection.entry.default_vector } else { &request.vector };
+    validate::collection_name("vector", name)?;
     let vector = collection.whole_vector("vector", name)?;
     let query = EncodedQuery {
         k: validate::k("k", request.k, &context.coordinator.limits)?,
@@ -123,8 +124,9 @@ fn plan(
     common: &EncodedQuery,
 ) -> (Vec<Interest>, Vec<EncodedQuery>) {
     let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
-    let interests =
-        omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(common.k), scale.map(|scale| scale.alike));
+    // Two kinds of fruit are alike, too, and still two interests.
+    let same = scale.map(|scale| scale.alike.midpoint(1.0));
+    let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(common.k), same);
     let term = |mut embedding: Vec<f32>, weight| {
         normalise(&mut embedding, dimension).ok().map(|()| Term { embedding, weight, is_text: false })
     };

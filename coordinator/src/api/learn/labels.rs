@@ -26,15 +26,16 @@ const MAX_NAMED: usize = 10;
 type Labels = BTreeMap<String, String>;
 
 pub(super) fn check(request: &pb::LearnVectorRequest) -> Result<(), ApiError> {
-    match (request.labels.is_empty(), request.label_attribute.is_empty()) {
-        (true, false) => return validate::attribute_name("label_attribute", &request.label_attribute),
-        (false, true) => validate::count("labels", request.labels.len(), "labels", MAX_LABELS)?,
-        _ => return Err(ApiError::field("labels", "must be given, or else label_attribute, but not both")),
-    }
-    request.labels.iter().try_for_each(|(id, label)| {
+    validate::at_most("labels", ["has", "entries"], request.labels.len(), "labels", MAX_LABELS)?;
+    for (id, label) in &request.labels {
         validate::image_id("labels", id)?;
-        validate::at_most("labels", ["has a label of", "bytes"], label.len(), "label bytes", MAX_ID_BYTES)
-    })
+        validate::at_most("labels", ["has a label of", "bytes"], label.len(), "label bytes", MAX_ID_BYTES)?;
+    }
+    match (request.labels.is_empty(), request.label_attribute.is_empty()) {
+        (true, false) => validate::attribute_name("label_attribute", &request.label_attribute),
+        (false, true) => Ok(()),
+        _ => Err(ApiError::field("labels", "must be given, or else label_attribute, but not both")),
+    }
 }
 
 /// The embeddings of each class, and an answer that says what was left out.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes};
-use omma_common::limits::MAX_MODEL_PART_BYTES;
+use omma_common::limits::{MAX_LABELS, MAX_MODEL_PART_BYTES};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::{RpcStatus, v1 as pb};
 use prost::Message;
@@ -27,8 +27,11 @@ const ENTRIES: usize = 5_000;
 const LARGE_FIELDS: [&str; 4] = ["picture", "thumbnail", "session_tokens", "omma.v1.SessionToken.value"];
 
 fn too_many(field: &FieldDescriptor, usually: usize) -> usize {
-    if field.full_name() == "omma.v1.UploadModelFileRequest.data" {
-        return MAX_MODEL_PART_BYTES + 1;
+    match field.full_name() {
+        "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
+        "omma.v1.Projection.numbers" => return 17 << 20,
+        "omma.v1.LearnVectorRequest.labels" => return MAX_LABELS + 1,
+        _ => {}
     }
     let is_large = LARGE_FIELDS.contains(&field.name()) || LARGE_FIELDS.contains(&field.full_name());
     if is_large { 12 * usually } else { usually }
@@ -114,7 +117,9 @@ fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String,
     let mut all = Vec::new();
     for field in kind.fields() {
         let values = match field.kind() {
-            Kind::Message(entry) if field.is_map() => oversized_maps(&entry.map_entry_value_field(), &within),
+            Kind::Message(entry) if field.is_map() => {
+                oversized_maps(&entry.map_entry_value_field(), too_many(&field, ENTRIES), &within)
+            }
             kind if field.is_list() => {
                 let entries = oversized(&field, &within).into_iter();
                 let entries = entries.map(|(path, entry)| (format!("[0]{path}"), Value::List(vec![entry])));
@@ -124,6 +129,10 @@ fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String,
         };
         for (path, value) in values {
             let mut message = sample(kind);
+            // A subscription has one of these, which no oneof says.
+            if kind.name() == "CreateSubscriptionRequest" && ["picture", "text", "image_id"].contains(&field.name()) {
+                message.clear_field_by_name("embedding");
+            }
             message.set_field(&field, value);
             all.push((format!("{}{path}", field.name()), message));
         }
@@ -131,9 +140,9 @@ fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String,
     all
 }
 
-fn oversized_maps(values: &FieldDescriptor, within: &[&str]) -> Vec<(String, Value)> {
+fn oversized_maps(values: &FieldDescriptor, entries: usize, within: &[&str]) -> Vec<(String, Value)> {
     let map = |key: String, value| Value::Map(HashMap::from([(MapKey::String(key), value)]));
-    let many = (0..ENTRIES).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
+    let many = (0..entries).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
     let mut all = vec![(String::new(), Value::Map(many.collect()))];
     all.push(("[key]".to_owned(), map("0".repeat(BYTES), valid(&values.kind()))));
     // The name of the collection's vector.
