@@ -138,7 +138,8 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
             allowed += usize::from(reason(with(Some(role)).call(rpc, "here").await) != Some(Reason::PermissionDenied));
         }
         let expected = match rpc.as_str() {
-            "ListJobs" | "GetJob" => 3,
+            "ListJobs" | "GetJob" | "ListSubscriptions" => 3,
+            "CreateSubscription" | "DeleteSubscription" | "GetProjection" => 2,
             "PauseJob" | "ResumeJob" | "CancelJob" | "ListModels" | "FindDuplicates" => 2,
             _ => 1,
         };

@@ -12,7 +12,7 @@ const PAGE_SIZE = 1000;
 
 const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
 const pathOf = (collection, name, rest = '') => at(collection, `/subscriptions/${encodeURIComponent(name)}${rest}`);
-const about = ({ text, image_id: id }) => (text ? `“${text}”` : `pictures like ${id || 'the one it was given'}`);
+const about = ({ text, image_id: id }) => (text ? `“${text}”` : `pictures like ${id.split('/').pop() || 'the one it was given'}`);
 
 /** A free name for a subscription to these words, or this file name. */
 function nameFor(words, taken) {
@@ -46,7 +46,7 @@ class EventsView {
       event.preventDefault();
       if (await this.#create(words.value, async () => ({ text: words.value.trim() }))) words.value = '';
     };
-    this.same = el('button', { id: 'watch-same', className: 'plain', onclick: () => this.#create(this.search.query.like ?? this.search.query.name, () => pictureOf(this.search)) });
+    this.same = el('button', { id: 'watch-same', className: 'plain', onclick: () => this.#create((this.search.query.like ?? this.search.query.name).split('/').pop(), () => pictureOf(this.search)) });
     this.remove = el('button', { id: 'unwatch', className: 'plain', onclick: () => this.#delete() }, 'Stop watching');
     this.words = words;
     root.replaceChildren(
@@ -85,7 +85,7 @@ class EventsView {
     this.root.className = chosen ? '' : 'first';
     write(this.title, chosen ? `Watching for ${about(chosen)}` : 'Be told when something arrives');
     write(this.lead, chosen ? '' : 'Each picture that is stored from now on and fits appears here, within a second.');
-    Object.assign(this.same, { hidden: !query, textContent: `Watch for pictures like ${query?.like ?? query?.name}${filter && ', with the filter'}` });
+    Object.assign(this.same, { hidden: !query, textContent: `Or watch for the picture of your search${filter && ', with its filter'}` });
     this.tabs.replaceChildren(...this.all.map(({ name }) => el('a', { href: `#/events/${name}`, ariaCurrent: name === chosen.name ? 'page' : null }, name)));
   }
 

@@ -1,0 +1,116 @@
+# Generated from omma/aio/_subscriptions.py by `generate`. Do not edit.
+"""Stores queries, and reads the events of new images that match them."""
+
+from __future__ import annotations
+
+import builtins
+import warnings
+from collections.abc import Iterator, Iterable
+from datetime import timedelta
+
+from omma._boxes import to_box
+from omma._filters import Where, to_filter
+from omma._pictures import Picture, to_content
+from omma._proto import api_pb2 as pb
+from omma._settings import new_request_id
+from omma._values import check_text
+from omma._sync._connection import Connection
+from omma.errors import invalid_argument
+from omma.results import Event, Subscription
+
+# Most seconds that the server waits for an event before it answers without one.
+_MAX_WAIT = 15
+
+
+class Subscriptions:
+    """The subscriptions of a collection, up to 1000: `Collection.subscriptions`. Each put that creates or replaces a
+    matching image makes exactly one event.
+    """
+
+    def __init__(self, connection: Connection, collection: str) -> None:
+        self._connection, self._collection = connection, collection
+
+    def create(
+        self,
+        name: str,
+        picture: Picture | None = None,
+        /,
+        *,
+        like: str = "",
+        text: str = "",
+        box: Iterable[float] | None = None,
+        model: str = "",
+        where: Where | None = None,
+        min_score: float | None = None,
+        min_relevance: float | None = None,
+        keep: timedelta = timedelta(days=7),
+    ) -> Subscription:
+        """Watches for one of `picture` (or an embedding), `like` and `text` from now on. The options are those of `search`.
+        Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5.
+
+        - `name`: as that of a collection. Raises AlreadyExistsError if it is taken.
+        - `keep`: how long events are kept, from a second to 90 days.
+        """
+        if not isinstance(keep, timedelta):
+            raise invalid_argument(f"keep= must be a timedelta, not {keep!r:.60}")
+        request = pb.CreateSubscriptionRequest(
+            collection=self._collection,
+            name=check_text("the name", name),
+            text=check_text("text=", text),
+            image_id=check_text("like=", like),
+            box=None if box is None else to_box(box),
+            vector=check_text("model=", model),
+            filter=to_filter(where),
+            min_score=min_score,
+            min_relevance=min_relevance,
+            request_id=new_request_id(),
+        )
+        request.retention.FromTimedelta(keep)
+        if picture is not None:
+            # Reading and encoding a picture would hold up other tasks.
+            if isinstance(content := to_content(picture), bytes):
+                request.picture = content
+            else:
+                request.embedding.CopyFrom(content)
+        answer = self._connection.call(
+            "SubscriptionService/CreateSubscription", request, pb.CreateSubscriptionResponse
+        )
+        return Subscription._from_proto(answer.subscription)
+
+    def list(self) -> builtins.list[Subscription]:
+        """Returns all of them, the oldest first."""
+        request = pb.ListSubscriptionsRequest(collection=self._collection)
+        answer = self._connection.call("SubscriptionService/ListSubscriptions", request, pb.ListSubscriptionsResponse)
+        return [Subscription._from_proto(one) for one in answer.subscriptions]
+
+    def delete(self, name: str) -> None:
+        """Deletes a subscription and its events. Raises NotFoundError if it does not exist."""
+        request = pb.DeleteSubscriptionRequest(collection=self._collection, subscription=check_text("the name", name))
+        request.request_id = new_request_id()
+        self._connection.call("SubscriptionService/DeleteSubscription", request, pb.DeleteSubscriptionResponse)
+
+    def events(
+        self, name: str, cursor: str = "", *, only_new: bool = False, wait: bool = True
+    ) -> Iterator[Event]:
+        """Yields the events of a subscription, and then each new one as it comes.
+
+        - `cursor`: `Event.cursor` of the last event that you have dealt with. Default: from the oldest one that is kept.
+        - `only_new`: without a cursor, leave out the events from before the iteration begins.
+        - `wait`: with False, it ends after the events that there are now.
+
+        If events after the cursor are not kept any more, it warns, and the next one has `Event.after_gap`.
+        """
+        request = pb.ListEventsRequest(collection=self._collection, subscription=check_text("the name", name))
+        request.cursor, request.only_new, after_gap = check_text("the cursor", cursor), only_new, False
+        request.wait.FromSeconds(_MAX_WAIT if wait else 0)
+        while True:
+            page = self._connection.call("SubscriptionService/ListEvents", request, pb.ListEventsResponse)
+            if page.missed:
+                after_gap = True
+                warnings.warn(f"some events of {name!r} were missed: they are not kept any more", stacklevel=2)
+            for event in page.events:
+                yield Event._from_proto(event, after_gap)
+                after_gap = False
+            if not (wait or page.events):
+                return
+            request.cursor = page.cursor
