@@ -18,8 +18,8 @@ pub const MAX_PROJECTIONS: (usize, u64) = (64, 128 << 20);
 pub const MAX_LABELS: usize = 50_000;
 /// Most subscriptions of a collection.
 pub const MAX_SUBSCRIPTIONS: usize = 1000;
-/// Most bytes of all subscriptions of a cluster, encoded.
-pub const MAX_SUBSCRIPTION_BYTES: usize = 8 << 20;
+/// Most bytes of the subscriptions of a collection, encoded. A cluster may have twice as many.
+pub const MAX_SUBSCRIPTION_BYTES: usize = 6 << 20;
 /// Most boxes that a caller may send with a picture.
 pub const MAX_BOXES: usize = 16;
 /// Most regions or views of one image in one named vector.

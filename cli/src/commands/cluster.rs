@@ -86,7 +86,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             }
             let text = || match no_wait {
                 true => "The number of groups is changing; `omma cluster moves` shows the progress.".to_owned(),
-                false => format!("There are {}.", count(groups.into(), "shard group", "shard groups")),
+                false => format!("The cluster has {}.", count(groups.into(), "shard group", "shard groups")),
             };
             output.result(|| json!({ "groups": groups, "done": !no_wait }), text)
         }

@@ -18,13 +18,14 @@ use crate::table::Table;
 use crate::text::count;
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
 pub(crate) struct LearnArgs {
     /// Table with an image's id or file name and its class in each line, as spreadsheets save it.
-    #[arg(value_name = "LABELS", required_unless_present = "label")]
+    #[arg(value_name = "LABELS", group = "labels")]
     file: Option<PathBuf>,
     /// The table's column with the class; if left out, the one called label, class or category. Without a table: the attribute,
     /// such as a product number.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", group = "labels")]
     label: Option<String>,
     /// Prefix that `omma index --prefix` has added to the table's file names.
     #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
@@ -68,6 +69,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     let learned = omma.learn_vector(request).await?;
     context.output.say(report(&learned))?;
     let last = match learned.job_id {
+        0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
         0 => "Nothing was added.".to_owned(),
         id if args.no_wait => format!("Job {id} fills {}. `omma jobs wait {id}` follows it.", learned.vector),
         id => outcome(&omma, &follow(&omma, id).await?).await?,
@@ -113,7 +115,7 @@ fn report(learned: &LearnVectorResponse) -> String {
         );
     }
     let choice = match learned.method() {
-        LearningMethod::Whitening | LearningMethod::Lda => format!("The choice is {}.", name(learned.method())),
+        LearningMethod::Whitening | LearningMethod::Lda => format!("The best method is {}.", name(learned.method())),
         _ => "No method is clearly better without being worse for new classes.".to_owned(),
     };
     format!("{out}\nOn images that were held back:\n{}\n{choice}", table.render())

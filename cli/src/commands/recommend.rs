@@ -79,6 +79,9 @@ fn human(answer: &RecommendResponse) -> String {
     } else {
         hit_table(&answer.hits)
     };
+    for name in &answer.unknown_attributes {
+        out += &format!("No image has an attribute {name:?}.\n");
+    }
     if let Some(first) = answer.unknown_ids.first() {
         let unknown = count(answer.unknown_ids.len() as u64, "id", "ids");
         out += &format!("\nIgnored {unknown} of no image that {} has seen, such as {first}.\n", answer.vector);

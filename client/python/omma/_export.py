@@ -59,10 +59,10 @@ class Export:
         # Attributes with times that need nanoseconds. Others get microseconds, which reach beyond the year 2262.
         self._fine_times: set[str] = set()
 
-    def add(self, page: pb.ListImagesResponse) -> None:
-        """Keeps a page, and notes which columns it needs."""
+    def add(self, page: pb.ListImagesResponse, learned: set[str]) -> None:
+        """Keeps a page, and notes which columns it needs. Nobody may send the embeddings of `learned` models."""
         for image in page.images:
-            self._models.update(image.embeddings)
+            self._models.update(image.embeddings.keys() - learned)
             for name, value in _attributes(image).items():
                 self._kinds[name].add(value.WhichOneof("kind") or "string_value")
                 if value.timestamp_value.nanos % 1000:

@@ -235,7 +235,8 @@ class OverloadedError(OmmaError):
     - `DISK_FULL`: the disks of the server are nearly full.
     - `MEMORY_FULL`: the memory of a node is nearly full.
     - `MESSAGE_TOO_LARGE`: the request has too many bytes.
-    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, aliases, models or subscriptions.
+    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, of aliases or of models.
+    - `TOO_MANY_SUBSCRIPTIONS`: the collection or the cluster has no room for another one.
     """
 
 

@@ -5,6 +5,7 @@ import threading
 import time
 import warnings
 from datetime import timedelta
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -14,7 +15,7 @@ from omma import errors
 from tests.drawing import draw
 
 
-def test_what_differs_within_classes_is_learned_away(db: omma.Client) -> None:
+def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: Path) -> None:
     things, rng = db.collection("labelled", create=True, dimension=20), np.random.default_rng(1)
     centres, spread = rng.normal(size=(10, 20)), np.array([6] * 3 + [0.4] * 17)
     things.ingest((str(n), centres[n % 10] + spread * rng.normal(size=20), {"kind": n % 10}) for n in range(200))
@@ -27,6 +28,10 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client) -> None:
     model = things.info().models[things.info().default_model]
     assert (model.name, model.learned_from, model.supplied) == ("learned", "default", False)
     assert {hit["kind"] for hit in things.search(like="3")} == {3}
+
+    assert {hit["kind"] for hit in things.search(embedding=things.get("3", embedding=True).embedding)} == {3}
+    things.to_parquet(tmp_path / "all.parquet")
+    assert things.ingest(tmp_path / "all.parquet").unchanged == 200
 
     hits = things.recommend(["1", "11", "2"], ["21"], k=6)
     assert {(hit["kind"], int(hit.because_of) % 10) for hit in hits} == {(1, 1), (2, 2)}

@@ -55,37 +55,54 @@ pub(super) async fn list(
     request: Arc<pb::ListEventsRequest>,
 ) -> Result<pb::ListEventsResponse, ApiError> {
     validate::collection_name("subscription", &request.subscription)?;
-    let (count, given) = (pages::size(request.page_size)?, page::read_cursor(&request.cursor)?);
+    let given = page::read_cursor(&request.cursor)?;
     let wait = request
         .wait
         .map_or(Some(Duration::ZERO), |wait| Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT));
     let wait =
         wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
     let patience = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
-    let mut start = match given {
+    let start = match given {
         Some(cursor) => page::Start::After(cursor),
         None if request.only_new => page::Start::Now,
         None => page::Start::Oldest,
     };
     // This also brings the groups that have got writes since.
-    let mut map = context.cluster().fresh_map(context.deadline).await?;
-    loop {
-        let after = cursor(&map, &collection, &request.subscription, &start)?;
-        let ask = |group| ListGroupEventsRequest {
-            header: Some(collection.header(group)),
-            after: Some(after.clone()),
-            count: count as u32,
-            client: context.client.0,
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let (mut found, mut next) = read(&context, &collection, &request, &map, start).await?;
+    while found.events.is_empty() && !found.missed && !patience.passed() {
+        let again = async {
+            tokio::time::sleep(POLL.min(patience.left())).await;
+            let map = context.cluster().map().await?;
+            read(&context, &collection, &request, &map, page::Start::After(next)).await
         };
-        let answers = ask_all_groups(&context, ask).await?;
-        answers.iter().try_for_each(|(_, answer)| context.reserve(answer))?;
-        let (found, next) = page::merge(&start, after, answers, count);
-        if !found.events.is_empty() || found.missed || patience.passed() || context.coordinator.shutdown.has_begun() {
-            return Ok(found);
-        }
-        tokio::time::sleep(POLL.min(patience.left())).await;
-        (start, map) = (page::Start::After(next), context.cluster().map().await?);
+        (found, next) = tokio::select! {
+            page = again => page?,
+            // The shard nodes may stop at the same time.
+            () = context.coordinator.shutdown.clone().begun() => break,
+        };
     }
+    Ok(found)
+}
+
+/// One page, and the cursor after it.
+async fn read(
+    context: &Context,
+    collection: &Collection,
+    request: &pb::ListEventsRequest,
+    map: &ClusterMap,
+    start: page::Start,
+) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
+    let (count, after) = (pages::size(request.page_size)?, cursor(map, collection, &request.subscription, &start)?);
+    let ask = |group| ListGroupEventsRequest {
+        header: Some(collection.header(group)),
+        after: Some(after.clone()),
+        count: count as u32,
+        client: context.client.0,
+    };
+    let answers = ask_all_groups(context, ask).await?;
+    answers.iter().try_for_each(|(_, answer)| context.reserve(answer))?;
+    Ok(page::merge(&start, after, answers, count))
 }
 
 /// The cursor from which the groups are read.

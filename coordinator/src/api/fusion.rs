@@ -34,10 +34,12 @@ pub(super) fn choose<'a>(
     let (field, embedding) =
         (format!("{path}.vectors"), parts.iter().find(|part| matches!(part.target, Target::Embedding(_))));
     if named.is_empty() {
-        if let Some(part) = embedding {
-            return Ok(vec![(collection.first_vector(&part.field)?, 1.0)]);
-        }
         let default = collection.vector(&field, &collection.entry.default_vector)?;
+        if let Some(part) = embedding {
+            let first = collection.first_vector(&part.field)?;
+            let is_learned = collection.source_of(default).id == first.id && can_encode(default);
+            return Ok(vec![(if is_learned { default } else { first }, 1.0)]);
+        }
         let ready = collection.entry.vectors.iter().rev().filter(|v| v.state() == VectorState::Ready && !v.regions);
         // If none can, the default's error says why.
         return Ok(vec![(std::iter::once(default).chain(ready).find(|v| can_encode(v)).unwrap_or(default), 1.0)]);

@@ -9,7 +9,6 @@ use omma_learn::{Chosen, Method};
 use omma_proto::v1 as pb;
 use tokio::sync::Semaphore;
 
-use super::collections::refused;
 use super::request_id::identity;
 use super::{compute, validate, vectors};
 use crate::cluster_map::Collection;
@@ -36,7 +35,7 @@ pub(super) async fn learn(
     labels::check(&request)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     if map.aliases.contains_key(&request.collection) {
-        return Err(refused(omma_proto::internal::v1::MetadataRefusal::IsAlias, &request.collection));
+        return Err(ApiError::field("collection", "is an alias; learning needs the collection's own name"));
     }
     let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
     let (source, freshness) = (source(collection, &request.source)?, validate::freshness(0, &[])?);

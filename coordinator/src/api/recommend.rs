@@ -14,7 +14,7 @@ use omma_proto::v1 as pb;
 
 use super::mixture::{self, Term};
 use super::search::search_groups;
-use super::{compute, diversity, filter, get, validate};
+use super::{compute, diversity, filter, get, unknown_attributes, validate};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
@@ -47,16 +47,41 @@ pub(super) async fn recommend(
     let (vector_id, likes) = (vector.id, Arc::new(likes));
     let (clustered, k) = (likes.clone(), common.k);
     let (interests, queries) = compute(move || plan(&clustered, &dislikes, vector_id, calibration, &common)).await?;
-    let candidates: Vec<_> = queries.iter().map(diversity::widened).collect();
-    let mut found = Box::pin(search_groups(reader, &candidates, &options)).await?;
+    let history: HashSet<String> = request.likes.iter().chain(&request.dislikes).cloned().collect();
+    let mut found = Box::pin(candidates(reader, &queries, &history, &options)).await?;
     for (query, answer) in queries.iter().zip(&mut found) {
         Box::pin(diversity::choose(reader, query, &mut answer.hits)).await?;
     }
     let unseen_count = found.first().map_or(0, |answer| answer.unseen_count);
-    let seen = request.likes.iter().chain(&request.dislikes).cloned().collect();
-    let hits = take_turns(&interests, found.into_iter().map(|answer| answer.hits).collect(), seen, k);
+    let hits = take_turns(&interests, found.into_iter().map(|answer| answer.hits).collect(), k);
     let hits = Box::pin(explained(reader, vector, &likes, hits)).await?;
-    Ok(pb::RecommendResponse { hits, unknown_ids, vector: vector.name.clone(), unseen_count })
+    let unmet = Vec::from_iter(queries[0].filter.as_ref().filter(|_| hits.is_empty()));
+    let unknown_attributes = Box::pin(unknown_attributes::find(reader, &unmet)).await;
+    Ok(pb::RecommendResponse { hits, unknown_ids, vector: vector.name.clone(), unseen_count, unknown_attributes })
+}
+
+/// The candidates of each query that are not in the `history`. Leaving out an id costs a hit, so at first a query only leaves out
+/// those of its own interest, and has room for a few others.
+async fn candidates(
+    reader: GroupReader<'_>,
+    queries: &[EncodedQuery],
+    history: &HashSet<String>,
+    options: &RequestOptions,
+) -> Result<Vec<pb::SearchResponse>, ApiError> {
+    let with_room =
+        |query: EncodedQuery| EncodedQuery { k: query.k + query.k.min(history.len() - query.without.len()), ..query };
+    let asked: Vec<_> = queries.iter().map(diversity::widened).map(with_room).collect();
+    let mut found = search_groups(reader, &asked, options).await?;
+    for ((query, asked), answer) in queries.iter().zip(&asked).zip(&mut found) {
+        let may_have_more = answer.hits.len() == asked.k;
+        answer.hits.retain(|hit| !history.contains(&hit.id));
+        if may_have_more && answer.hits.len() < query.k {
+            let again = [EncodedQuery { without: history.iter().cloned().collect(), ..diversity::widened(query) }];
+            let reader = GroupReader { context: &reader.context.for_step(), ..reader };
+            *answer = search_groups(reader, &again, options).await?.pop().unwrap_or_default();
+        }
+    }
+    Ok(found)
 }
 
 /// What the searches of all interests have in common, and their vector.
@@ -125,7 +150,7 @@ fn plan(
 ) -> (Vec<Interest>, Vec<EncodedQuery>) {
     let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
     // Two kinds of fruit are alike, too, and still two interests.
-    let same = scale.map(|scale| scale.alike.midpoint(1.0));
+    let same = scale.map(|scale| 1.0 - (1.0 - scale.alike) / 4.0);
     let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(common.k), same);
     let term = |mut embedding: Vec<f32>, weight| {
         normalise(&mut embedding, dimension).ok().map(|()| Term { embedding, weight, is_text: false })
@@ -149,21 +174,15 @@ fn plan(
         let (embedding, scale) = mixture::sum(&terms, calibration, dimension).unwrap_or_else(first);
         let vectors =
             vec![VectorQuery { vector_id, embedding: to_bytes(&embedding), weight: 1.0, ..Default::default() }];
-        // Its hits may be the likes of other interests.
-        let k = common.k + (likes.ids.len() + dislikes.ids.len() - without.len()).min(common.k);
-        EncodedQuery { vectors, scale, without, k: k.min(MAX_IDS), ..common.clone() }
+        EncodedQuery { vectors, scale, without, ..common.clone() }
     };
     let queries = interests.iter().map(query).collect();
     (interests, queries)
 }
 
-/// Up to `k` of the hits that were `found` for each interest, without those that were `seen`. Each comes with its interest.
-fn take_turns(
-    interests: &[Interest],
-    found: Vec<Vec<pb::Hit>>,
-    mut seen: HashSet<String>,
-    k: usize,
-) -> Vec<(&Interest, pb::Hit)> {
+/// Up to `k` different ones of the hits that were `found` for each interest. Each comes with its interest.
+fn take_turns(interests: &[Interest], found: Vec<Vec<pb::Hit>>, k: usize) -> Vec<(&Interest, pb::Hit)> {
+    let mut seen = HashSet::new();
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
     let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
     for turn in omma_learn::turns(&weights) {

@@ -89,19 +89,10 @@ async fn entry(
         retention: Some(prost_types::Duration { seconds, nanos: 0 }),
         create_time: Some(SystemTime::now().into()),
     };
-    let node::VectorQuery { vector_id, embedding, missing_score, regions_id, .. } = compared;
+    let node::VectorQuery { vector_id, embedding, missing_score, .. } = compared;
     let (collection_uid, subscription) = (collection.entry.uid, Some(subscription));
     let filter = query.filter.into_iter().chain(query.preferred).reduce(|a, b| all_of([a, b]));
-    Ok(SubscriptionEntry {
-        id: 0,
-        filter,
-        collection_uid,
-        subscription,
-        vector_id,
-        embedding,
-        missing_score,
-        regions_id,
-    })
+    Ok(SubscriptionEntry { id: 0, filter, collection_uid, subscription, vector_id, embedding, missing_score })
 }
 
 /// The path of the [`query`] in errors.
@@ -202,9 +193,11 @@ fn error(refusal: MetadataRefusal, collection: &Collection, name: &str) -> ApiEr
         }
         MetadataRefusal::TooManySubscriptions => {
             let mib = MAX_SUBSCRIPTION_BYTES >> 20;
+            let limits =
+                format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together, and the cluster {} MiB", 2 * mib);
             let text =
-                format!("a collection has at most {MAX_SUBSCRIPTIONS} subscriptions, and a cluster {mib} MiB of them");
-            return ApiError::new(Reason::TooManyCollections, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
+                format!("collection {collection:?} has no room for a subscription, so delete one first: {limits}");
+            return ApiError::new(Reason::TooManySubscriptions, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
         }
         other => return refused(other, collection),
     };

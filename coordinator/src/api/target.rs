@@ -105,9 +105,9 @@ impl TargetResolver<'_> {
         regions_of(self.vector, &self.reader.collection.entry.vectors).filter(|_| self.with_regions)
     }
 
+    /// For a projection, each target is one of its source, even an embedding.
     async fn part(&self, term: QueryTerm) -> Result<Part, ApiError> {
-        let is_embedding = matches!(term.target, Target::Embedding(_));
-        let Some(projection) = self.vector.projection.clone().filter(|_| !is_embedding) else {
+        let Some(projection) = self.vector.projection.clone() else {
             return self.own_part(term).await;
         };
         let source =

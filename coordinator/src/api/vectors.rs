@@ -31,9 +31,10 @@ pub(super) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
             Reason::VectorInUse,
             "searches by this vector, and no other model is ready to take over: wait for its job, or choose another default",
         ),
-        MetadataRefusal::VectorNeeded => {
-            (Reason::VectorInUse, "has a learned vector or a subscription that needs this one: drop that first")
-        }
+        MetadataRefusal::VectorNeeded => (
+            Reason::VectorInUse,
+            "has a learned vector or a subscription that needs this one: drop that first (`omma subscription list` has their vectors)",
+        ),
         MetadataRefusal::TooManyProjections => {
             let (count, mib) = (MAX_PROJECTIONS.0, MAX_PROJECTIONS.1 >> 20);
             let text =

@@ -1,8 +1,10 @@
 //! Learned vectors and recommendations, from the command line and between nodes.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::integer;
-use omma_client::proto::{LearnVectorRequest, NewImage, NewVector, Projection, VectorSpace};
+use omma_client::proto::{LearnVectorRequest, NewImage, NewVector, Projection, RecommendRequest, VectorSpace};
 use omma_common::vector::to_bytes;
 use omma_integration_tests::client::{ids, request_id, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -47,7 +49,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     let table = |lines: usize| (0..lines).map(|n| format!("{n},c{}\n", n % CLASSES)).collect::<String>();
     std::fs::write(home.folder.join("few.csv"), format!("id,class\n{}gone,c1\n", table(19)))?;
     home.fails("learn few.csv", "18 usable images in 9 classes")?;
-    home.fails("learn --label colour", "no string, integer or bool of any image")?;
+    home.fails("learn --label colour", "which no image has")?;
     std::fs::write(home.folder.join("all.csv"), format!("id,class\n{}gone,c1\n199,alone\n", table(199)))?;
     let said = home.says("learn all.csv --dry-run", "Nothing was added")?;
     ensure!(said.contains("1 id of no image, such as gone") && said.contains("1 class with only one image"), "{said}");
@@ -62,6 +64,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
         "{recommended}"
     );
     home.says("recommend 1 gone", "Ignored 1 id")?;
+    home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;
     ensure!(found("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
 
@@ -71,6 +74,38 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     omma.put_images("photos", images(210..220)).await?;
     ensure!(found("--id 213")? == "3".repeat(10));
     home.says("collection drop-vector photos learned", "The default is default")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -> Result<()> {
+    let home = Home::start("long_history").await?;
+    let (omma, all) = (home.client().await?, images(0..1_030));
+    omma.create_collection("photos", Some(VectorSpace { id: "own".into(), dimension: DIMENSION as u32 })).await?;
+    for some in all.chunks(250) {
+        omma.put_images("photos", some.to_vec()).await?;
+    }
+    for (history, k, distinct, diversity) in
+        [(1_000, 10, false, None), (1_000, 1_000, false, None), (990, 20, true, Some(0.5))]
+    {
+        let mut likes = Vec::from_iter((0..history).map(|n| n.to_string()));
+        let dislikes = likes.split_off(900);
+        let request = RecommendRequest {
+            collection: "photos".into(),
+            likes,
+            dislikes,
+            k,
+            distinct,
+            diversity,
+            ..Default::default()
+        };
+        let found: BTreeSet<usize> =
+            omma.recommend(request).await?.hits.iter().map(|hit| hit.id.parse()).collect::<Result<_, _>>()?;
+        ensure!(
+            found.len() == (k as usize).min(all.len() - history) && found.first() >= Some(&history),
+            "{k}: {found:?}"
+        );
+    }
     Ok(())
 }
 

@@ -1,9 +1,13 @@
 //! Subscriptions from the command line. `storms.rs` has them under faults.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
+use omma_client::image_from_picture;
+use omma_integration_tests::pictures::{jpeg, scene};
 use serde_json::Value;
 
-use crate::home::{Home, said};
+use crate::home::{Home, PATIENCE, said};
 
 fn events(home: &Home, rest: &str) -> Result<Vec<Value>> {
     let printed = home.says(&format!("subscription follow twos --no-wait{rest}"), "")?;
@@ -49,5 +53,30 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     said(&reader, "no subscription").await?;
     home.says("subscription create twos --id 2.jpg", "")?;
     home.fails(&format!("subscription follow twos --cursor {cursor}"), "begin without it")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() -> Result<()> {
+    let home = Home::start("watched_regions").await?;
+    let quarter = image::imageops::crop_imm(&scene(2), 0, 0, 200, 150).to_image();
+    std::fs::write(home.folder.join("quarter.jpg"), jpeg(&quarter, 90)?)?;
+    home.says("collection create photos", "")?;
+    home.says("subscription create twos quarter.jpg --min-score -1", "")?;
+    home.says("collection update photos --regions on", "")?;
+    home.client().await?.put_images("photos", vec![image_from_picture("scene", jpeg(&scene(2), 90)?)]).await?;
+    let all = events(&home, "")?;
+    ensure!(all.len() == 1 && all[0]["box"].is_object(), "{all:?}");
+
+    let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
+    said(&reader, "scene").await?;
+    home.server.signal("TERM")?;
+    let ended = async {
+        while home.server.ended().is_none() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, ended).await?;
+    ensure!(!home.server.log()?.contains("still running"), "{}", home.server.log_tail(2_000));
     Ok(())
 }

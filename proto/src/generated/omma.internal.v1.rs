@@ -114,10 +114,8 @@ pub struct SubscriptionEntry {
     pub embedding: ::prost::bytes::Bytes,
     #[prost(float, tag = "6")]
     pub missing_score: f32,
-    #[prost(uint32, tag = "7")]
-    pub regions_id: u32,
     /// Parsed, and with the colours among its words.
-    #[prost(message, optional, tag = "8")]
+    #[prost(message, optional, tag = "7")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
 }
 impl ::prost::Name for SubscriptionEntry {

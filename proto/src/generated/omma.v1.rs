@@ -2737,7 +2737,7 @@ impl ::prost::Name for Event {
 pub struct CreateSubscriptionRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
-    /// See Subscription.name. A collection has up to 1000, and all of a cluster take up to 8 MiB.
+    /// See Subscription.name. A collection has up to 1000, of 6 MiB with their embeddings; a cluster has up to 12 MiB.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// What to look for: exactly one of these four. See Query. Colours among the words are a condition.
@@ -3729,7 +3729,8 @@ pub struct NamedVector {
     /// compare these, and the best one counts. It cannot be named in a query or be the default, and is dropped with that vector.
     #[prost(bool, tag = "8")]
     pub regions: bool,
-    /// Its embeddings are derived from those of another vector. Without its numbers.
+    /// Its embeddings are derived from those of another vector. Without its numbers. Queries are those of that
+    /// vector, also embeddings, and pass through it.
     #[prost(message, optional, tag = "9")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub projection: ::core::option::Option<Projection>,
@@ -11102,6 +11103,10 @@ pub struct RecommendResponse {
     /// See SearchResponse.unseen_count.
     #[prost(uint64, tag = "4")]
     pub unseen_count: u64,
+    /// See SearchResponse.unknown_attributes.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for RecommendResponse {
     const NAME: &'static str = "RecommendResponse";

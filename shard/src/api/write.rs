@@ -76,8 +76,9 @@ impl ShardApi {
         let watchlist = self.node.watchlist(header.collection_uid, announced, deadline).await?;
         let last_subscription_id = Some(watchlist.last_id);
         if !watchlist.is_empty() {
+            let vectors = header.vectors.clone();
             let compare = move || {
-                watchlist.compare(&mut records);
+                watchlist.compare(&mut records, &vectors);
                 records
             };
             records = blocking(compare).await;

@@ -52,8 +52,9 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     if known.iter().any(|other| name_of(other) == name_of(&new)) {
         return Err(MetadataRefusal::SubscriptionExists);
     }
-    let bytes: usize = metadata.subscriptions.iter().chain([&new]).map(Message::encoded_len).sum();
-    if known.len() >= MAX_SUBSCRIPTIONS || bytes > MAX_SUBSCRIPTION_BYTES {
+    let [own, all] =
+        [known, &metadata.subscriptions].map(|some| some.iter().chain([&new]).map(Message::encoded_len).sum::<usize>());
+    if known.len() >= MAX_SUBSCRIPTIONS || own > MAX_SUBSCRIPTION_BYTES || all > 2 * MAX_SUBSCRIPTION_BYTES {
         return Err(MetadataRefusal::TooManySubscriptions);
     }
     metadata.collections[at].last_subscription_id += 1;

@@ -10,10 +10,12 @@ use std::time::Duration;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::VectorId;
+use omma_common::regions::regions_of;
 use omma_common::vector::from_bytes;
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{Metadata, PutRecord, SubscriptionEntry, SubscriptionMatch};
+use omma_proto::v1::NamedVector;
 use parking_lot::Mutex;
 
 use super::{LocalReplica, Node, blocking};
@@ -43,17 +45,22 @@ impl Watchlist {
         self.entries.is_empty()
     }
 
-    /// Gives the records their matches. Blocks on computation.
-    pub(crate) fn compare(&self, records: &mut [PutRecord]) {
+    /// Gives the records their matches. `vectors` are those of their collection. Blocks on computation.
+    pub(crate) fn compare(&self, records: &mut [PutRecord], vectors: &[NamedVector]) {
+        let regions: BTreeMap<VectorId, VectorId> =
+            vectors.iter().filter_map(|vector| Some((vector.id, regions_of(vector, vectors)?.id))).collect();
         let numbers = |(id, bytes): (&VectorId, &bytes::Bytes)| (*id, from_bytes(bytes).unwrap_or_default());
         for record in records.iter_mut().filter(|record| !record.amends) {
             let embeddings: BTreeMap<VectorId, Vec<f32>> = record.embeddings.iter().map(numbers).collect();
             for (entry, query) in &self.entries {
-                let best = |vector| best_part(query, embeddings.get(&vector)?);
-                let region =
-                    best(entry.regions_id).map(|(cosine, place)| (discounted(cosine, entry.missing_score), place));
-                let best = best(entry.vector_id).into_iter().chain(region).reduce(|a, b| if b.0 > a.0 { b } else { a });
-                if let Some(((score, r#box), wanted)) = best.zip(entry.subscription.as_ref())
+                let Some(wanted) = &entry.subscription else { continue };
+                let best = |vector| best_part(query, embeddings.get(vector)?);
+                // As in a search, words are only compared with whole pictures.
+                let region = regions.get(&entry.vector_id).filter(|_| wanted.text.is_empty()).and_then(best);
+                let region = region.map(|(cosine, place)| (discounted(cosine, entry.missing_score), place));
+                let best =
+                    best(&entry.vector_id).into_iter().chain(region).reduce(|a, b| if b.0 > a.0 { b } else { a });
+                if let Some((score, r#box)) = best
                     && score >= wanted.min_score
                     && entry.filter.as_ref().is_none_or(|filter| matches(filter, &record.attributes))
                 {

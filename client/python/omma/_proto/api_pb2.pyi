@@ -1327,16 +1327,18 @@ class RecommendRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., likes: _Optional[_Iterable[str]] = ..., dislikes: _Optional[_Iterable[str]] = ..., k: _Optional[int] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., vector: _Optional[str] = ..., diversity: _Optional[float] = ..., distinct: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_attributes: bool = ...) -> None: ...
 
 class RecommendResponse(_message.Message):
-    __slots__ = ("hits", "unknown_ids", "vector", "unseen_count")
+    __slots__ = ("hits", "unknown_ids", "vector", "unseen_count", "unknown_attributes")
     HITS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_IDS_FIELD_NUMBER: _ClassVar[int]
     VECTOR_FIELD_NUMBER: _ClassVar[int]
     UNSEEN_COUNT_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     unknown_ids: _containers.RepeatedScalarFieldContainer[str]
     vector: str
     unseen_count: int
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., vector: _Optional[str] = ..., unseen_count: _Optional[int] = ...) -> None: ...
+    unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., vector: _Optional[str] = ..., unseen_count: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DrainNodeRequest(_message.Message):
     __slots__ = ("node", "request_id")

@@ -298,7 +298,8 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         The columns are `id`, `embedding` and `embeddings` (a struct) as in `Image`, and the attributes, including those of
         the pictures' files. What an image lacks is null. An attribute that is named like one of the first is in a column
         such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of them, and
-        `ingest` restores them. Thumbnails, regions, colours and duplicates are left out: `omma backup` keeps everything.
+        `ingest` restores them. Thumbnails, regions, learned models, colours and duplicates are left out: `omma backup` keeps
+        everything.
 
         Memory stays constant; the disk needs about twice the file's size meanwhile. The file appears, or replaces an older
         one, only when it is complete.
@@ -307,12 +308,13 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
 
         request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(where), **self._read_options())
         request.page_size, request.include_embedding = _MAX_PAGE_SIZE, True
+        learned = {model.name for model in (self._info()).models.values() if model.learned_from}
         line = ProgressLine(progress)
         try:
             with export_to(path) as export:
                 while True:
                     page = self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
-                    export.add(page)
+                    export.add(page, learned)
                     line.show(f"{export.count:,} images")
                     if not page.next_page_token:
                         break

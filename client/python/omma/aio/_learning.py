@@ -10,7 +10,7 @@ from omma._filters import Where, to_filter
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._values import check_ids, check_number, check_text, is_missing
-from omma.aio._calls import CollectionCalls
+from omma.aio._calls import CollectionCalls, warn_about_unknown
 from omma.aio._jobs import Jobs
 from omma.errors import invalid_argument
 from omma.results import Hit, Hits, Learned
@@ -90,6 +90,7 @@ class CollectionLearning(CollectionCalls):
             **self._read_options(),
         )
         answer = await self._connection.call("SearchService/Recommend", request, pb.RecommendResponse)
+        warn_about_unknown(answer.unknown_attributes)
         if unknown := answer.unknown_ids:
             warnings.warn(f"{len(unknown):,} ids are of no image and were ignored, such as {unknown[0]!r}", stacklevel=2)
         hits = Hits(map(Hit._from_proto, answer.hits), self._thumbnails)

@@ -104,7 +104,12 @@ async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels
             break;
         }
     }
-    let none = || ApiError::field("label_attribute", "is no string, integer or bool of any image");
+    let none = || {
+        ApiError::field(
+            "label_attribute",
+            format!("is {attribute:?}, which no image has as a string, an integer or a bool"),
+        )
+    };
     Some(labels).filter(|labels| !labels.is_empty()).ok_or_else(none)
 }
 

@@ -48,9 +48,9 @@ class EventsView {
     };
     this.same = el('button', { id: 'watch-same', className: 'plain', onclick: () => this.#create((this.search.query.like ?? this.search.query.name).split('/').pop(), () => pictureOf(this.search)) });
     this.remove = el('button', { id: 'unwatch', className: 'plain', onclick: () => this.#delete() }, 'Stop watching');
-    this.words = words;
+    Object.assign(this, { words, narrowed: el('small') });
     root.replaceChildren(
-      el('div', { className: 'head' }, el('div', {}, this.title, this.lead), el('form', { onsubmit: submit }, words, el('button', { className: 'main', type: 'submit' }, 'Watch'), this.same)),
+      el('div', { className: 'head' }, el('div', {}, this.title, this.lead), el('form', { onsubmit: submit }, words, el('button', { className: 'main', type: 'submit' }, 'Watch'), this.same, this.narrowed)),
       el('div', { className: 'tabs' }, this.tabs, this.remove), this.problem, this.wall);
   }
 
@@ -68,6 +68,7 @@ class EventsView {
       this.all = collection ? (await json(at(collection, '/subscriptions'), { signal })).subscriptions : [];
       this.chosen = this.all.find((one) => one.name === name) ?? this.all.at(-1);
       this.#draw();
+      if (name && name !== this.chosen?.name) this.#tell(`There is no subscription ${name} here.`);
       if (this.chosen) await this.#follow(this.chosen, signal);
     } catch (error) {
       if (!signal.aborted) this.#tell(error.message);
@@ -85,7 +86,8 @@ class EventsView {
     this.root.className = chosen ? '' : 'first';
     write(this.title, chosen ? `Watching for ${about(chosen)}` : 'Be told when something arrives');
     write(this.lead, chosen ? '' : 'Each picture that is stored from now on and fits appears here, within a second.');
-    Object.assign(this.same, { hidden: !query, textContent: `Or watch for the picture of your search${filter && ', with its filter'}` });
+    Object.assign(this.same, { hidden: !query, textContent: 'Or watch for the picture of your search' });
+    write(this.narrowed, filter && `Only where ${filter}, as in your search.`);
     this.tabs.replaceChildren(...this.all.map(({ name }) => el('a', { href: `#/events/${name}`, ariaCurrent: name === chosen.name ? 'page' : null }, name)));
   }
 
@@ -131,11 +133,11 @@ class EventsView {
 
   /** Subscribes to what `target()` gives, and returns whether that has worked. */
   async #create(words, target) {
-    const { collection, search: { filter } } = this;
+    const { collection, search: { filter, models } } = this;
     const name = nameFor(words, this.all);
     try {
       const asked = await target();
-      await json(pathOf(collection, name), { ...posted({ ...asked, ...(filter && !asked.text && { filter }) }), method: 'PUT' });
+      await json(pathOf(collection, name), { ...posted({ ...asked, vector: models[0], ...(filter && { filter }) }), method: 'PUT' });
       location.hash = `#/events/${name}`;
       return true;
     } catch (error) {
