@@ -149,13 +149,14 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
 
     let http = http(args.http.as_deref()).await?;
     let page = http.as_ref().and_then(|http| http.local_addr().ok());
-    let (stop, stopping) = shutdown::channel();
+    let ((stop, stopping), (stop_shard, shard_stopping)) = (shutdown::channel(), shutdown::channel());
     let in_process = InProcess::at(&args.shard_listen);
     let servers = async {
-        // When one server ends, so does the other: neither is of use alone.
+        // When one server ends, so does the other: neither is of use alone. The coordinator goes first, since its last
+        // requests need the shard node.
         let (shard, coordinator) = tokio::join!(
-            ending(run_shard(shard, of_shard.clone(), Some(in_process.clone()), stopping.clone()), &stop),
-            ending(run_coordinator(coordinator, of_coordinator, Some(in_process), http, stopping.clone()), &stop),
+            ending(run_shard(shard, of_shard.clone(), Some(in_process.clone()), shard_stopping), &stop),
+            ending(run_coordinator(coordinator, of_coordinator, Some(in_process), http, stopping.clone()), &stop_shard),
         );
         shard.and(coordinator)
     };

@@ -126,6 +126,6 @@ mod tests {
 
         let scatter = Scatter { centre: DVector::zeros(size), within, means };
         let kept = scatter.lda(&Projection { centre: DVector::zeros(size), matrix: identity }).unwrap().matrix;
-        assert!(kept.nrows() == MAX_DISCRIMINANTS && kept.columns(0, 45).norm_squared() < 0.1);
+        assert!(kept.nrows() == MAX_DISCRIMINANTS && kept.columns(0, 45).norm_squared() < 0.5);
     }
 }

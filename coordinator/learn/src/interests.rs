@@ -1,6 +1,6 @@
 //! Clusters what somebody likes, after Pal et al., "PinnerSage" (2020): the mean of boots and teapots is neither.
 
-use crate::{columns, products};
+use crate::{columns, diverse, products};
 
 /// A cluster of likes.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,7 +35,8 @@ pub fn nearest<'a>(embeddings: impl IntoIterator<Item = &'a [f32]>, to: &[f32]) 
 }
 
 /// Joins the likes by Ward's method until `most` interests are left (at least 1), and further where they score `alike` with each
-/// other. Too many interests do little harm, but too few do. The largest comes first.
+/// other. Too many interests do little harm, but too few do. The largest comes first, and of equal ones
+/// that which is least like those before it.
 pub fn interests(likes: &[Vec<f32>], most: usize, alike: Option<f32>) -> Vec<Interest> {
     let (all, count) = (columns(likes), likes.len());
     let scores = products(&all, &all);
@@ -53,7 +54,10 @@ pub fn interests(likes: &[Vec<f32>], most: usize, alike: Option<f32>) -> Vec<Int
     }
     let mut left: Vec<Interest> = clusters.into_iter().flatten().collect();
     left.sort_by_key(|interest| (std::cmp::Reverse(interest.likes.len()), interest.likes[0]));
-    left
+    // Otherwise three likes of boots would have the first three turns.
+    let of = |interest: &Interest| (interest.likes.len() as f32, likes[interest.likes[0]].clone());
+    let (sizes, firsts): (Vec<f32>, Vec<Vec<f32>>) = left.iter().map(of).unzip();
+    diverse(&sizes, &firsts, left.len(), 0.1).into_iter().map(|at| left[at].clone()).collect()
 }
 
 /// Whose turn it is, for ever: each gets turns in proportion to its weight, and the first one early (Sainte-Laguë, 1910).
@@ -80,6 +84,7 @@ mod tests {
         let likes = at(&[90.0, 0.0, 5.0, 95.0, 10.0, 200.0]);
         let of = |most, alike| interests(&likes, most, alike).into_iter().map(|one| one.likes).collect::<Vec<_>>();
         assert_eq!(of(9, Some(0.9)), [vec![1, 2, 4], vec![0, 3], vec![5]]);
+        assert_eq!(of(9, None)[..3], [[0], [5], [1]]);
         assert_eq!(of(3, None), of(9, Some(0.9)));
         assert_eq!((of(9, None).len(), of(1, Some(0.9)).len()), (6, 1));
         assert_eq!((interests(&at(&[1.0]), 3, None).len(), interests(&at(&[1.0; 4]), 3, Some(0.5)).len()), (1, 1));

@@ -59,10 +59,10 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     home.fails("collection drop-vector photos default", "drop that first")?;
 
     let recommended = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
-    ensure!(
-        classes(&recommended, "id") == "121721" && classes(&recommended, "because_of") == "121721",
-        "{recommended}"
-    );
+    let turns = classes(&recommended, "id");
+    let (counts, first) =
+        (['1', '2', '7'].map(|class| turns.matches(class).count()), BTreeSet::from_iter(turns.chars().take(3)));
+    ensure!(counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "because_of") == turns, "{recommended}");
     home.says("recommend 1 gone", "Ignored 1 id")?;
     home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;

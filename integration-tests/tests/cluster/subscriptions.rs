@@ -4,10 +4,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::image_from_picture;
+use omma_client::proto::NewImage;
 use omma_integration_tests::pictures::{jpeg, scene};
 use serde_json::Value;
 
 use crate::home::{Home, PATIENCE, said};
+
+async fn until(is_so: impl Fn() -> Result<bool>) -> Result<()> {
+    let begun = tokio::time::Instant::now();
+    while !is_so()? {
+        ensure!(begun.elapsed() < PATIENCE, "the server has not started or ended");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    Ok(())
+}
 
 fn events(home: &Home, rest: &str) -> Result<Vec<Value>> {
     let printed = home.says(&format!("subscription follow twos --no-wait{rest}"), "")?;
@@ -35,6 +45,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     said(&reader, "first.jpg").await?;
     home.server.kill();
     home.server.start()?;
+    until(|| Ok(home.server.log()?.matches("Omma answers at").count() == 2)).await?;
     add("second.jpg")?;
     said(&reader, "second.jpg").await?;
     ensure!(reader.log()?.matches("\"cursor\"").count() == 2, "{}", reader.log()?);
@@ -59,24 +70,22 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() -> Result<()> {
     let home = Home::start("watched_regions").await?;
-    let quarter = image::imageops::crop_imm(&scene(2), 0, 0, 200, 150).to_image();
-    std::fs::write(home.folder.join("quarter.jpg"), jpeg(&quarter, 90)?)?;
+    let mut wall = image::RgbImage::from_fn(1600, 1200, |x, _| [(x / 40 % 2 * 200) as u8; 3].into());
+    image::imageops::replace(&mut wall, &scene(2), 0, 0);
+    std::fs::write(home.folder.join("thing.jpg"), jpeg(&scene(2), 90)?)?;
     home.says("collection create photos", "")?;
-    home.says("subscription create twos quarter.jpg --min-score -1", "")?;
+    home.says("subscription create twos thing.jpg --min-score -1", "")?;
     home.says("collection update photos --regions on", "")?;
-    home.client().await?.put_images("photos", vec![image_from_picture("scene", jpeg(&scene(2), 90)?)]).await?;
+    let boxes = vec![omma_common::boxes::from_array([0.0, 0.0, 0.25, 0.25])];
+    let image = NewImage { boxes, ..image_from_picture("scene", jpeg(&wall, 90)?) };
+    home.client().await?.put_images("photos", vec![image]).await?;
     let all = events(&home, "")?;
     ensure!(all.len() == 1 && all[0]["box"].is_object(), "{all:?}");
 
     let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
     said(&reader, "scene").await?;
     home.server.signal("TERM")?;
-    let ended = async {
-        while home.server.ended().is_none() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, ended).await?;
+    until(|| Ok(home.server.ended().is_some())).await?;
     ensure!(!home.server.log()?.contains("still running"), "{}", home.server.log_tail(2_000));
     Ok(())
 }
