@@ -51,6 +51,9 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
         let work = async {
             let changes = async {
                 tokio::try_join!(faults, world.move_slots(&cluster, storm.lasts))?;
+                cluster
+                    .wait_until("two groups are gone", PATIENCE, async |cluster, status| has_shrunk(cluster, &status))
+                    .await?;
                 world.stop_writing.store(true, Ordering::Relaxed);
                 Ok(())
             };
@@ -67,6 +70,12 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
         anyhow::Ok((writes.len(), followed.iter().map(Vec::len).sum()))
     };
     checked.await.with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
+}
+
+fn has_shrunk(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()> {
+    // The metadata group is among them.
+    ensure!(status.groups.len() == cluster.shape().groups, "slots still move");
+    Ok(())
 }
 
 fn agree(status: &GetClusterStatusResponse) -> Result<()> {
@@ -138,12 +147,7 @@ impl World {
             retrying("SetGroupCount", PATIENCE, || async { client.cluster().set_group_count(set.clone()).await })
                 .await?;
         }
-        // The metadata group is among them.
-        let has_shrunk = async |_: &Cluster, status: GetClusterStatusResponse| {
-            ensure!(status.groups.len() == groups, "slots still move");
-            Ok(())
-        };
-        cluster.wait_until("two groups are gone", PATIENCE, has_shrunk).await.map(drop)
+        Ok(())
     }
 
     /// Reads a stream, and after each failure another one from the next coordinator. Drops the rest of some messages.
