@@ -31,7 +31,8 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: 
 
     assert {hit["kind"] for hit in things.search(embedding=things.get("3", embedding=True).embedding)} == {3}
     things.to_parquet(tmp_path / "all.parquet")
-    assert things.ingest(tmp_path / "all.parquet").unchanged == 200
+    again = things.ingest(tmp_path / "all.parquet")
+    assert (again.processed, again.failed) == (200, [])
 
     hits = things.recommend(["1", "11", "2"], ["21"], k=6)
     assert {(hit["kind"], int(hit.because_of) % 10) for hit in hits} == {(1, 1), (2, 2)}

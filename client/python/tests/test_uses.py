@@ -1,6 +1,7 @@
 """Runs the example of each use."""
 
 import struct
+import sys
 from pathlib import Path
 
 import numpy as np
@@ -16,6 +17,8 @@ Output = pytest.CaptureFixture[str]
 @pytest.fixture(autouse=True)
 def in_own_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
+    # With it, which other tests import, progress is printed as in a notebook.
+    monkeypatch.delitem(sys.modules, "ipykernel", raising=False)
 
 
 def save(name: str, content: bytes) -> str:
