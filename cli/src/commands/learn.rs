@@ -52,7 +52,7 @@ pub(crate) struct LearnArgs {
 
 pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliError> {
     let (labels, label_attribute) = match args.file {
-        Some(path) => (at_most_enough(read_labels(path, args.label, &args.prefix).await?), String::new()),
+        Some(path) => (subsample(read_labels(path, args.label, &args.prefix).await?), String::new()),
         None => (BTreeMap::new(), args.label.unwrap_or_default()),
     };
     let request = LearnVectorRequest {
@@ -78,7 +78,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
 }
 
 /// Some of each class, if there are more labels than a request takes.
-fn at_most_enough(all: HashMap<String, String>) -> BTreeMap<String, String> {
+fn subsample(all: HashMap<String, String>) -> BTreeMap<String, String> {
     /// Images of a class that stay together, so that small classes are not torn into single images.
     const RUN: usize = 10;
     let step = all.len().div_ceil(MAX_LABELS - RUN).max(1);

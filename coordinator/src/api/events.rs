@@ -78,7 +78,7 @@ pub(super) async fn list(
         };
         (found, next) = tokio::select! {
             page = again => page?,
-            // The shard nodes may stop at the same time.
+            // A coordinator that stops should not have to wait for this call.
             () = context.coordinator.shutdown.clone().begun() => break,
         };
     }

@@ -1,7 +1,7 @@
 //! The cluster's models on this node. It loads those that the metadata list, and those that are about to be listed.
 //!
 //! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if the free memory allows
-//! it, and an `entry` holds the result. `projections` keeps the numbers of these among the same files.
+//! it, and an `entry` holds the result. `projections` keeps the matrices of learned vectors among the same files.
 
 mod entry;
 mod files;

@@ -123,7 +123,8 @@ fn sample(labels: &Labels, most: usize) -> Vec<Vec<String>> {
     let (hash, mut room) = (|id: &String| *blake3::hash(id.as_bytes()).as_bytes(), most);
     let mut classes: Vec<Vec<String>> = classes.into_values().collect();
     classes.iter_mut().for_each(|ids| ids.sort_by_cached_key(hash));
-    // The last id, since large classes have the least first ones. Single images take no room from others.
+    // Shuffles the classes by the hash of their greatest id: their least hash would put large classes first. Classes of one
+    // image come last, so that they take no room from others.
     classes.sort_by_cached_key(|ids| (ids.len() == 1, ids.iter().max().map(hash)));
     for ids in &mut classes {
         ids.truncate((ids.len() * most / labels.len()).max(MIN_OF_CLASS).min(room));

@@ -16,7 +16,7 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     accessibility::check(browser, "the live wall without a subscription").await?;
     browser.evaluate("document.querySelector('#watch-same').click()").await?;
     browser.wait("document.querySelector('#events h1').textContent === 'Watching for pictures like scene'").await?;
-    // The browser's own reader of server-sent events, which begins again from its last id.
+    // The browser's own reader of server-sent events.
     let listen =
         "window.heard = []; window.source = new EventSource('v1/collections/inside/subscriptions/scene/stream');
         source.onmessage = ({ data }) => heard.push(JSON.parse(data).id); 1";

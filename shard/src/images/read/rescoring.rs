@@ -1,7 +1,7 @@
 //! Ranks the candidates of an index by their exact embeddings, and decides whether they suffice.
 //!
 //! Rounded scores are nearly exact, and their errors tell which candidates can be hits. The scores of codes are estimates, whose
-//! errors would call for thousands of reads. So only the likely hits are read: about 35 for a picture, and hundreds for words, whose
+//! errors would call for thousands of reads. So only the likely hits are read: dozens for a picture, and hundreds for words, whose
 //! scores lie much closer together.
 
 use omma_common::ids::VectorId;
