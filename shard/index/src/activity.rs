@@ -1,6 +1,7 @@
 //! Adapts the building of graphs to the load: on all processors while nobody searches in this process, otherwise on a quarter of them,
 //! which all builders share.
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -57,8 +58,10 @@ impl Drop for ThrottleGuard {
     }
 }
 
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
+/// Asked once, because the answer takes several files to read.
+pub(super) fn cores() -> usize {
+    static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *CORES
 }
 
 /// Threads of each builder while people search.

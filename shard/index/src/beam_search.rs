@@ -7,6 +7,9 @@ use std::collections::{BinaryHeap, HashMap};
 use super::query::Query;
 use super::rows::View;
 
+/// A search follows the links of further candidates until it has so many rows to compare: their waits for memory overlap.
+const MIN_BATCH: usize = 24;
+
 /// A row and its score in one number. The better of two rows is the greater number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Scored(u64);
@@ -74,28 +77,38 @@ thread_local! {
 }
 
 /// A set of rows.
-pub(super) struct Visited(Vec<u64>);
+struct Visited {
+    words: Vec<u64>,
+    /// Later rows cannot be in it.
+    rows: usize,
+}
 
 impl Visited {
-    pub(super) fn new(rows: usize) -> Self {
+    fn new(rows: usize) -> Self {
         let mut words = MEMORY.take();
         words.clear();
         words.resize(rows.div_ceil(64), 0);
-        Self(words)
+        Self { words, rows }
     }
 
-    /// Whether it was not in the set.
-    pub(super) fn insert(&mut self, row: usize) -> bool {
-        let (word, bit) = (&mut self.0[row / 64], 1 << (row % 64));
-        let new = *word & bit == 0;
-        *word |= bit;
-        new
+    /// Adds the `rows` from a position on, and keeps those of them that were not in the set. Whether a row is new cannot be predicted, so there is no branch.
+    fn keep_new(&mut self, rows: &mut Vec<usize>, from: usize) {
+        let mut kept = from;
+        for at in from..rows.len() {
+            let row = rows[at];
+            // The link may be newer than the search's view.
+            let Some(word) = self.words.get_mut(row / 64).filter(|_| row < self.rows) else { continue };
+            rows[kept] = row;
+            kept += (!*word >> (row % 64) & 1) as usize;
+            *word |= 1 << (row % 64);
+        }
+        rows.truncate(kept);
     }
 }
 
 impl Drop for Visited {
     fn drop(&mut self) {
-        MEMORY.set(std::mem::take(&mut self.0));
+        MEMORY.set(std::mem::take(&mut self.words));
     }
 }
 
@@ -130,31 +143,31 @@ impl BeamSearch<'_> {
         entries: Vec<usize>,
         more: impl FnMut() -> Option<Vec<usize>>,
     ) -> Option<BestRows> {
-        let extra = |row: usize| extra_links.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize);
-        let list = |row: usize| self.view.list(row).filter(|row| !(self.only_nodes && self.view.is_member(*row)));
-        let links = |row: usize| self.view.neighbours(row).chain(list(row)).chain(extra(row));
+        let links = |row: usize, out: &mut Vec<usize>| {
+            self.view.push_links(row, self.only_nodes, out);
+            out.extend(extra_links.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize));
+        };
         self.follow(links, |row| self.view.prefetch_links(row), entries, more)
     }
 
-    /// As [`BeamSearch::run`], over any `links`. Calls `prepare` with the rows whose links it may soon ask for.
-    pub(super) fn follow<Links: Iterator<Item = usize>>(
+    /// As [`BeamSearch::run`], over any `links`, which appends those of a row. Calls `prepare` with the rows whose links it may soon ask for.
+    pub(super) fn follow(
         &self,
-        links: impl Fn(usize) -> Links,
+        links: impl Fn(usize, &mut Vec<usize>),
         prepare: impl Fn(usize),
         entries: Vec<usize>,
         mut more: impl FnMut() -> Option<Vec<usize>>,
     ) -> Option<BestRows> {
         let (mut visited, mut best, mut rejected) = (Visited::new(self.view.len()), BestRows::new(self.ef), 0);
         let mut candidates = BinaryHeap::with_capacity(4 * self.ef.min(1024));
-        let mut near = Vec::with_capacity(64);
-        let begin_at = |rows: Vec<usize>, visited: &mut Visited, near: &mut Vec<usize>| {
-            near.extend(rows.into_iter().filter(|row| *row < self.view.len() && visited.insert(*row)));
-        };
-        begin_at(entries, &mut visited, &mut near);
+        let (mut near, mut scores) = (entries, Vec::with_capacity(128));
+        visited.keep_new(&mut near, 0);
         loop {
-            self.query.rough_each(near.drain(..).map(|row| (row, self.view.row(row))), |scored| {
+            near.iter().for_each(|row| self.view.prefetch(*row));
+            self.query.rough_each(near.drain(..).map(|row| (row, self.view.row(row))), |scored| scores.push(scored));
+            for scored in scores.drain(..) {
                 if !best.wants(scored) {
-                    return;
+                    continue;
                 }
                 prepare(scored.row());
                 candidates.push(scored);
@@ -163,21 +176,21 @@ impl BeamSearch<'_> {
                 } else {
                     rejected += 1;
                 }
-            });
+            }
             if rejected > self.max_rejected {
                 return None;
             }
-            let Some(next) = candidates.pop().filter(|next| best.wants(*next)) else {
+            while near.len() < MIN_BATCH
+                && let Some(next) = candidates.pop().filter(|next| best.wants(*next))
+            {
+                let known = near.len();
+                links(next.row(), &mut near);
+                visited.keep_new(&mut near, known);
+            }
+            if near.is_empty() {
                 let Some(rows) = more() else { return Some(best) };
-                begin_at(rows, &mut visited, &mut near);
-                continue;
-            };
-            for row in links(next.row()) {
-                // The link may be newer than this view.
-                if row < self.view.len() && visited.insert(row) {
-                    self.view.prefetch(row);
-                    near.push(row);
-                }
+                near = rows;
+                visited.keep_new(&mut near, 0);
             }
         }
     }

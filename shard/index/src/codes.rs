@@ -9,7 +9,7 @@
 use std::f32::consts::PI;
 
 use super::dot;
-use super::hamming::distances;
+use super::hamming::{distances, words};
 use super::quantize::Scales;
 use super::rotation::Rotation;
 use super::rows::Row;
@@ -69,9 +69,10 @@ impl Quantiser {
     }
 
     /// Estimates the inner product of the embeddings of two rows.
-    #[inline]
+    #[inline(always)]
     pub(super) fn dot_of_rows(&self, a: &Row<'_>, b: &Row<'_>) -> f32 {
-        let ([differing], x, y) = (distances(a.high, [b.high]), a.scales.whole, b.scales.whole);
+        let [differing] = distances(a.high, words(b.high).map(|word| [word]));
+        let (x, y) = (a.scales.whole, b.scales.whole);
         1.0 - (x * x + y * y) / 2.0 + x * y * self.cosines[differing as usize]
     }
 
@@ -87,9 +88,9 @@ impl Quantiser {
             residual.iter().map(|number| (number / step + HIGHEST / 2.0 + 0.5).min(HIGHEST) as u8).collect();
         let product: f32 =
             levels.iter().zip(&residual).map(|(level, number)| (2.0 * f32::from(*level) - HIGHEST) * number).sum();
-        let planes = std::array::from_fn(|bit| packed(&levels, |level| level >> bit & 1 == 1));
+        let word = |levels: &[u8], bit: usize| words(&packed(levels, |level| level >> bit & 1 == 1)).sum();
         Query {
-            planes,
+            planes: levels.chunks_exact(64).map(|levels| std::array::from_fn(|bit| word(levels, bit))).collect(),
             scale: squares / product.max(f32::MIN_POSITIVE),
             length: squares.sqrt(),
             offset,
@@ -110,8 +111,8 @@ fn packed<T>(items: &[T], is_set: impl Fn(&T) -> bool) -> Vec<i8> {
 
 /// The residual of a query. Each of its numbers is a sum of ±1, ±2 and ±4, times `scale`.
 pub(super) struct Query {
-    /// The signs of these, the smallest first.
-    planes: [Vec<i8>; QUERY_BITS],
+    /// The signs of these, the smallest first, for each word of a code.
+    planes: Vec<[u64; QUERY_BITS]>,
     scale: f32,
     length: f32,
     /// The known part of a score is `offset`, less `slope` times the squared length of the row's residual.
@@ -121,9 +122,9 @@ pub(super) struct Query {
 
 impl Query {
     /// Estimates the inner product with the embedding of a row.
-    #[inline]
+    #[inline(always)]
     pub(super) fn score(&self, row: &Row<'_>) -> f32 {
-        let differing = distances(row.high, self.planes.each_ref().map(Vec::as_slice));
+        let differing = distances(row.high, self.planes.iter().copied());
         let bits = 8 * row.high.len() as i32;
         let product: i32 = (0..).zip(differing).map(|(bit, differing)| (bits - 2 * differing as i32) << bit).sum();
         self.offset - self.slope * row.scales.whole * row.scales.whole + product as f32 * self.scale * row.scales.high

@@ -248,7 +248,9 @@ impl UpperLevels {
     /// ends in the wrong one, and no link of the ground level leads out of that. Here the clusters are still small.
     fn search_lowest(&self, walk: &BeamSearch<'_>, entry: usize) -> Vec<usize> {
         let Some(level) = self.levels.first() else { return Vec::new() };
-        let links = |row: usize| level.get(&(row as u32)).into_iter().flatten().map(|row| *row as usize);
+        let links = |row: usize, out: &mut Vec<usize>| {
+            out.extend(level.get(&(row as u32)).map_or(&[][..], |rows| rows).iter().map(|row| *row as usize));
+        };
         let walk = BeamSearch { ef: (walk.ef / 2).clamp(32, 128), accept: None, ..*walk };
         walk.follow(links, drop, vec![entry], || None).into_iter().flat_map(BestRows::into_rows).collect()
     }
@@ -260,6 +262,7 @@ impl UpperLevels {
             loop {
                 let links = level.get(&(best.row() as u32)).map(|rows| &**rows).unwrap_or_default();
                 let there = links.iter().map(|row| *row as usize).filter(|row| *row < walk.view.len());
+                there.clone().for_each(|row| walk.view.prefetch(row));
                 match there.map(|row| walk.estimate(row)).max().filter(|next| *next > best) {
                     Some(next) => best = next,
                     None => break,

@@ -1,29 +1,35 @@
 //! Counts the bits in which codes differ.
 
-/// The Hamming distance of `code` from each of the `others`. Their lengths are equal, and multiples of 8.
-#[inline]
-pub(super) fn distances<const N: usize>(code: &[i8], others: [&[i8]; N]) -> [u32; N] {
+/// Runs `work` with the processor's instruction for counting bits, which x86-64 as such lacks. That only reaches what is inlined into
+/// `work`, so call this around a whole loop of [`distances`].
+#[inline(always)]
+pub(super) fn with_popcount<R>(work: impl FnOnce() -> R) -> R {
     #[cfg(target_arch = "x86_64")]
     if is_x86_feature_detected!("popcnt") {
+        #[target_feature(enable = "popcnt")]
+        fn run<R>(work: impl FnOnce() -> R) -> R {
+            work()
+        }
         // SAFETY: the processor has POPCNT, which is all that the function asks for.
-        return unsafe { with_popcnt(code, others) };
+        return unsafe { run(work) };
     }
-    count(code, others)
+    work()
 }
 
-#[cfg(target_arch = "x86_64")]
-#[target_feature(enable = "popcnt")]
-fn with_popcnt<const N: usize>(code: &[i8], others: [&[i8]; N]) -> [u32; N] {
-    count(code, others)
-}
-
+/// The Hamming distance of `code` from each of N others, whose words are interleaved. All have the same length.
 #[inline(always)]
-fn count<const N: usize>(code: &[i8], others: [&[i8]; N]) -> [u32; N] {
-    let (words, mut sums) = (super::memory::unsigned(code).as_chunks().0, [0u32; N]);
-    for (sum, other) in sums.iter_mut().zip(others) {
-        for (a, b) in words.iter().zip(super::memory::unsigned(other).as_chunks().0) {
-            *sum = sum.wrapping_add((u64::from_ne_bytes(*a) ^ u64::from_ne_bytes(*b)).count_ones());
+pub(super) fn distances<const N: usize>(code: &[i8], others: impl Iterator<Item = [u64; N]>) -> [u32; N] {
+    let mut sums = [0u32; N];
+    for (word, others) in words(code).zip(others) {
+        for (sum, other) in sums.iter_mut().zip(others) {
+            *sum = sum.wrapping_add((word ^ other).count_ones());
         }
     }
     sums
+}
+
+/// The words of a code, whose length is a multiple of 8.
+#[inline(always)]
+pub(super) fn words(code: &[i8]) -> impl Iterator<Item = u64> {
+    super::memory::unsigned(code).as_chunks().0.iter().map(|word| u64::from_ne_bytes(*word))
 }

@@ -111,7 +111,6 @@ pub const DEFAULT_PART_ROWS: usize = 1_000_000;
 impl IndexConfig {
     /// The defaults for embeddings of `dimension` numbers.
     pub fn new(dimension: usize) -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             dimension,
             quantization: Quantization::default(),
@@ -121,7 +120,7 @@ impl IndexConfig {
             exact_below: DEFAULT_EXACT_BELOW,
             codes_above_bytes: DEFAULT_CODES_ABOVE_BYTES,
             part_rows: DEFAULT_PART_ROWS,
-            threads: (2 * cores).max(4),
+            threads: (2 * activity::cores()).max(4),
         }
     }
 

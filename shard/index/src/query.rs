@@ -1,6 +1,7 @@
 //! Compares a query with rows, whichever form these have.
 
 use super::beam_search::Scored;
+use super::hamming::with_popcount;
 use super::rows::{Row, View};
 use super::{codes, quantize};
 
@@ -33,7 +34,22 @@ impl<'a> Query<'a> {
     pub(super) fn rough_each<'r>(&self, rows: impl Iterator<Item = (usize, Row<'r>)>, mut each: impl FnMut(Scored)) {
         match self {
             Self::Bytes(query) => query.rough_each(rows, each),
-            _ => rows.for_each(|(number, row)| each(Scored::new(number, self.score(&row)))),
+            Self::Codes(query) => with_popcount(
+                #[inline(always)]
+                || {
+                    for (number, row) in rows {
+                        each(Scored::new(number, query.score(&row)));
+                    }
+                },
+            ),
+            Self::Code(quantiser, own) => with_popcount(
+                #[inline(always)]
+                || {
+                    for (number, row) in rows {
+                        each(Scored::new(number, quantiser.dot_of_rows(own, &row)));
+                    }
+                },
+            ),
         }
     }
 
@@ -42,8 +58,14 @@ impl<'a> Query<'a> {
     pub(super) fn score(&self, row: &Row<'_>) -> f32 {
         match self {
             Self::Bytes(query) => query.score(row),
-            Self::Codes(query) => query.score(row),
-            Self::Code(quantiser, own) => quantiser.dot_of_rows(own, row),
+            Self::Codes(query) => with_popcount(
+                #[inline(always)]
+                || query.score(row),
+            ),
+            Self::Code(quantiser, own) => with_popcount(
+                #[inline(always)]
+                || quantiser.dot_of_rows(own, row),
+            ),
         }
     }
 
@@ -62,6 +84,12 @@ impl View {
     #[inline]
     pub(super) fn dot_of_rows(&self, a: usize, b: usize) -> f32 {
         let (a, b) = (self.row(a), self.row(b));
-        self.quantiser().map_or_else(|| quantize::dot_of_rows(&a, &b), |quantiser| quantiser.dot_of_rows(&a, &b))
+        match self.quantiser() {
+            Some(quantiser) => with_popcount(
+                #[inline(always)]
+                || quantiser.dot_of_rows(&a, &b),
+            ),
+            None => quantize::dot_of_rows(&a, &b),
+        }
     }
 }

@@ -44,6 +44,14 @@ impl View {
         }
     }
 
+    /// Appends the rows that a row links to and those in its list, perhaps `only_nodes` of the latter.
+    #[inline]
+    pub(crate) fn push_links(&self, row: usize, only_nodes: bool, out: &mut Vec<usize>) {
+        let (links, list) = self.places(row);
+        out.extend(rows(links));
+        if only_nodes { out.extend(rows(list).filter(|row| is_node(*row))) } else { out.extend(rows(list)) }
+    }
+
     /// The rows that a row links to, on the ground level.
     #[inline]
     pub(crate) fn neighbours(&self, row: usize) -> impl Iterator<Item = usize> {
