@@ -64,6 +64,7 @@ impl RecordCache {
 }
 
 /// Reads the records of one table through the cache.
+#[derive(Clone)]
 pub(in crate::images) struct RecordReader {
     cache: RecordCache,
     id: u64,

@@ -4,6 +4,9 @@
 //! errors would call for thousands of reads. So only the likely hits are read: dozens for a picture, and hundreds for words, whose
 //! scores lie much closer together.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use omma_common::ids::VectorId;
 use omma_common::slot::slot_of;
 use omma_common::topk::TopK;
@@ -51,7 +54,9 @@ impl NearestSearch<'_> {
             next_may_reach = self.score_again(id, embedding, &mut candidates, k, least)?;
             // Brings the records of the hits into the cache. The loop below reports errors.
             let hits = &candidates[..candidates.partition_point(|candidate| candidate.score >= least).min(k)];
-            read_all(hits, |hit| drop(data.record_reader.get(place(hit.key), hit.key)));
+            let places: HashMap<_, _> = hits.iter().map(|hit| (hit.key, place(hit.key))).collect();
+            let (keys, reader) = (Vec::from_iter(places.keys().copied()), data.record_reader.clone());
+            read_all(&keys, move |key| drop(reader.get(places[&key], key)));
         }
         for candidate in candidates {
             // Skips candidates that cannot be among the best. One whose score equals the worst can be, by its id.
@@ -103,16 +108,15 @@ impl NearestSearch<'_> {
         let further = unread.last().map(|(reach, _)| *reach);
         unread.retain(|(_, candidate)| candidate.score + candidate.error >= least);
         let mut floor = kth(&std::mem::take(candidates));
-        let score = |key: &u64| {
-            data.record_reader.look_at((collection.uid, vector, *key), |stored| best_part(embedding, stored))
-        };
+        let (reader, uid, embedding) = (data.record_reader.clone(), collection.uid, Arc::<[f32]>::from(embedding));
+        let score = move |key| reader.look_at((uid, vector, key), |stored| best_part(&embedding, stored));
         // The best estimates are often too high. Then a second batch follows, which is mostly small.
         loop {
             let keys: Vec<u64> = unread.extract_if(.., |(reach, _)| *reach >= floor).map(|(_, one)| one.key).collect();
             if keys.is_empty() {
                 return Ok(further);
             }
-            for (key, found) in keys.iter().zip(read_all(&keys, score)) {
+            for (key, found) in keys.iter().zip(read_all(&keys, score.clone())) {
                 match found?.flatten() {
                     Some((score, _)) => candidates.push(Candidate { key: *key, score, error: 0.0 }),
                     None => self.raced |= was_removed(data, *key),
