@@ -260,7 +260,8 @@ impl Deref for Table {
 }
 
 impl Table {
-    /// A snapshot of the table. While it exists, space of entries removed later is not freed.
+    /// A snapshot of the table. While it exists, or an iterator does, space of entries removed later is not freed, and **all that is
+    /// written to the store stays in memory**. So a slow reader should take a new one often.
     pub fn view(&self) -> TableView {
         TableView { snapshot: Some(self.0.inner.database.snapshot()), ..self.0.clone() }
     }
@@ -275,10 +276,14 @@ impl Table {
     pub fn compact(&self) -> Result<(), StoreError> {
         let TableView { keyspace, inner, .. } = &self.0;
         keyspace.rotate_memtable_and_wait().and_then(|()| keyspace.major_compact()).map_err(|e| inner.error(e))?;
-        // The engine deletes the old files when it next replaces a memtable that has entries, such as the removal of a key that no
-        // table has.
+        self.release_old_versions()
+    }
+
+    /// Frees the memory and the files that were only kept for snapshots that have ended. Otherwise that waits for further writes.
+    pub fn release_old_versions(&self) -> Result<(), StoreError> {
+        // The engine does it when it replaces a memtable that has entries, such as the removal of a key that no table has.
         self.remove([0])?;
-        keyspace.rotate_memtable_and_wait().map_err(|e| inner.error(e))
+        self.0.keyspace.rotate_memtable_and_wait().map_err(|e| self.0.inner.error(e))
     }
 
     /// Makes all changes of `batch`, atomically even if the process crashes.
@@ -365,4 +370,4 @@ impl TableView {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

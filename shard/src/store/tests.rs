@@ -15,6 +15,30 @@ fn keys(entries: impl Iterator<Item = Result<(Value, Value), StoreError>>) -> Ve
     entries.map(|e| e.unwrap().0.to_vec()).collect()
 }
 
+/// The most versions that a table of the store in `folder` keeps. Each has a file, and the memtables of its time.
+pub(crate) fn most_versions(folder: &Path) -> usize {
+    let entries = |folder: &Path| std::fs::read_dir(folder).unwrap().flatten();
+    let is_version = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
+    entries(&folder.join("keyspaces")).map(|table| entries(&table.path()).filter(is_version).count()).max().unwrap()
+}
+
+#[test]
+fn what_a_view_has_kept_is_released_without_further_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let table = open(&dir).table("t").unwrap();
+    table.insert("a", "old").unwrap();
+    let view = table.view();
+    for _ in 0..20 {
+        table.insert("a", "new").unwrap();
+        table.release_old_versions().unwrap();
+    }
+    assert_eq!(view.get("a").unwrap().unwrap(), b"old");
+    drop(view);
+    assert!(most_versions(dir.path()) >= 20);
+    table.release_old_versions().unwrap();
+    assert!(most_versions(dir.path()) < 10);
+}
+
 #[test]
 fn batches_ranges_and_prefixes() {
     let dir = tempfile::tempdir().unwrap();

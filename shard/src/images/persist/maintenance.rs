@@ -29,6 +29,8 @@ const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
 const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// Wait after a failure, so that a full disk is not retried all the time.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
+/// While memory is full, the store is asked so often to free what it can.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 /// Rebuilds that take more memory run one at a time in a process, and so do such checkpoints: all groups of a node gain and lose
 /// their images at the same time.
 const SMALL_WORK_BYTES: usize = 16 << 20;
@@ -49,6 +51,7 @@ impl Maintenance {
             let mut schedule = Schedule {
                 stopped,
                 upkeep: Instant::now(),
+                released: Instant::now(),
                 waiting: HashSet::new(),
                 removed_outcomes: 0,
                 last_applied: (0, Instant::now()),
@@ -88,6 +91,8 @@ struct Schedule {
     /// The next check for rebuilds and checkpoints. It is delayed after one failed or the disk was full, because checking
     /// takes longer for a larger graph.
     upkeep: Instant,
+    /// See [`release_memory_if_full`].
+    released: Instant,
     /// The kinds of work that wait for disk space or memory.
     waiting: HashSet<&'static str>,
     /// No forgotten outcome is left up to this log index.
@@ -149,7 +154,19 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     delete_old_removals(&data)?;
     busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
     compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
+    release_memory_if_full(&data, &mut schedule.released)?;
     Ok(busy)
+}
+
+/// What is written during a backup or the transfer of a snapshot stays in the store's memory, until writes after their end replace it. If
+/// that has filled the memory, no such writes come.
+fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
+    let (memory, disk) = (&data.config.memory, &data.config.disk_space);
+    if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {
+        *last = Instant::now();
+        data.table.release_old_versions()?;
+    }
+    Ok(())
 }
 
 /// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.

@@ -1,15 +1,18 @@
-//! Measures the recall of searches: repeats a query by exact search, and counts what the index missed.
+//! Measures the recall of searches: repeats a query by exact search, and counts what the index missed. An index of codes is searched
+//! more thoroughly instead: reading all of its embeddings would take hours, and empty the page cache.
 
 use omma_common::ids::VectorId;
 use omma_common::topk::TopK;
 use omma_proto::internal::v1::GroupHit;
 
+use super::ranking::{ImageQuery, VectorTerm};
 use super::regions::best_part;
 use crate::group::state_machine::StateError;
 use crate::images::persist::embeddings::embeddings_from;
 use crate::images::persist::keys;
 use crate::images::persist::records::key_of;
 use crate::images::state::ImageState;
+use crate::store::Table;
 use omma_index::Candidate;
 
 /// A query and its answer.
@@ -39,40 +42,64 @@ pub struct Recall {
 }
 
 /// Records that are compared between two calls of `may_continue`.
-const RECORDS_PER_CHECK: usize = 64;
+const RECORDS_PER_CHECK: usize = 256;
+/// The accuracy of the search that stands for an exact one.
+const THOROUGH: f32 = 10.0;
 
 impl ImageState {
-    /// Measures the recall of one answer by comparing the query with every record. Now and then calls `may_continue`, which
-    /// may block; if it returns false, the result is `None`. Ignores images that were put or deleted since the answer.
+    /// Measures the recall of one answer. Now and then calls `may_continue`, which may block; if it returns false, the result is
+    /// `None`. Ignores images that were put or deleted since the answer.
     pub fn recall(
         &self,
         answered: &AnsweredQuery,
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
         let data = self.data();
-        let mut top = TopK::new(answered.k);
-        for (nth, entry) in embeddings_from(&data.table, answered.uid, answered.vector, 0).enumerate() {
-            if nth % RECORDS_PER_CHECK == 0 && !may_continue() {
-                return Ok(None);
-            }
+        let vector = data.collections.live(answered.uid).and_then(|collection| collection.vector(answered.vector));
+        let is_older = |id: &str| {
+            let key = key_of(&data.table, answered.uid, id)?;
+            Ok::<_, StateError>(key.is_some_and(|key| keys::index_of(key) <= answered.applied))
+        };
+        let older = |hits: &[GroupHit]| -> Result<Vec<f32>, StateError> {
+            hits.iter().filter_map(|hit| is_older(&hit.id).map(|is| is.then_some(hit.score)).transpose()).collect()
+        };
+        let exact = if vector.is_some_and(|vector| vector.index.has_codes()) {
+            let (vectors, k) = (&VectorTerm::alone(answered.vector, &answered.query), answered.k);
+            let query = ImageQuery { vectors, k, accuracy: THOROUGH, filter: None, slots: None, attributes: false };
+            Some(older(&self.search_in(answered.uid, &query)?)?).filter(|_| may_continue())
+        } else {
+            exact_scores(&data.table, answered, may_continue)?
+        };
+        let scores = older(&answered.hits)?;
+        let gone = answered.hits.len() - scores.len();
+        Ok(exact.map(|exact| compare(&exact, &scores, answered.k.saturating_sub(gone))))
+    }
+}
+
+/// The best scores of all records, best first. No iterator is open while `may_continue` blocks: see [`Table::view`].
+fn exact_scores(
+    table: &Table,
+    answered: &AnsweredQuery,
+    mut may_continue: impl FnMut() -> bool,
+) -> Result<Option<Vec<f32>>, StateError> {
+    let (mut top, mut next) = (TopK::new(answered.k), 0);
+    while may_continue() {
+        let first = next;
+        for entry in embeddings_from(table, answered.uid, answered.vector, first).take(RECORDS_PER_CHECK) {
             let (key, embedding) = entry?;
-            if keys::index_of(key) <= answered.applied
-                && let Some((score, _)) = best_part(&answered.query, &embedding)
-            {
+            if keys::index_of(key) > answered.applied {
+                break;
+            }
+            next = key + 1;
+            if let Some((score, _)) = best_part(&answered.query, &embedding) {
                 top.push(Candidate { key, score, error: 0.0 });
             }
         }
-        let mut scores = Vec::with_capacity(answered.hits.len());
-        for hit in &answered.hits {
-            let key = key_of(&data.table, answered.uid, &hit.id)?;
-            if key.is_some_and(|key| keys::index_of(key) <= answered.applied) {
-                scores.push(hit.score);
-            }
+        if next == first {
+            return Ok(Some(top.into_sorted().iter().map(|candidate| candidate.score).collect()));
         }
-        let gone = answered.hits.len() - scores.len();
-        let exact: Vec<f32> = top.into_sorted().iter().map(|candidate| candidate.score).collect();
-        Ok(Some(compare(&exact, &scores, answered.k.saturating_sub(gone))))
     }
+    Ok(None)
 }
 
 /// Both slices contain scores; `exact` is sorted, best first. Only the best `k` exact hits are expected.

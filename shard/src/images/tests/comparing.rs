@@ -7,12 +7,14 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
-use super::{History, UID, apply, open, put, seed, unit};
+use super::{History, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::{CommittedEntry, StateMachine};
-use crate::images::ImageState;
 use crate::images::apply::command::encode;
 use crate::images::apply::digest_history::compare;
 use crate::images::read::recall::{AnsweredQuery, Recall};
+use crate::images::{ImageQuery, ImageState, ImagesConfig, VectorTerm};
+use crate::store::Store;
+use crate::store::tests::most_versions;
 
 /// Applies a log in chunks of random lengths, as replicas do.
 fn apply_in_chunks(state: &ImageState, log: &[(u64, Command)], rng: &mut StdRng) {
@@ -51,14 +53,40 @@ fn replicas_are_compared_at_equal_indexes() {
 }
 
 #[test]
-fn recall_counts_missed_images_but_not_later_changes() {
-    let mut rng = StdRng::seed_from_u64(seed());
-    let dir = tempfile::tempdir().unwrap();
+fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
+    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let state = open(&dir);
-    let items: Vec<_> = (0..200).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
+    apply(&state, 1, put(&Vec::from_iter((0..600).map(|i| (format!("i{i}"), unit(&mut rng))))));
+    let answered = AnsweredQuery { uid: UID, vector: 1, query: unit(&mut rng), k: 1, hits: Vec::new(), applied: 1 };
+    let rest = || {
+        (0..8).for_each(|_| state.data().table.release_old_versions().unwrap());
+        until("old versions are released", || {
+            state.data().table.release_old_versions().unwrap();
+            most_versions(dir.path()) < 6
+        });
+        true
+    };
+    assert_eq!(state.recall(&answered, rest).unwrap(), Some(Recall { expected: 1, found: 0 }));
+}
+
+#[test]
+fn recall_counts_missed_images_but_not_later_changes() {
+    [false, true].into_iter().for_each(measure_recall);
+}
+
+fn measure_recall(has_codes: bool) {
+    let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let codes_above_bytes = if has_codes { 0 } else { usize::MAX };
+    let config = ImagesConfig { codes_above_bytes, ..ImagesConfig::default() };
+    let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
+    let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     apply(&state, 1, put(&items));
+    let index = state.data().collections.live(UID).unwrap().vector(1).unwrap();
+    until("the index has its form", || index.index.has_codes() == has_codes);
     let query = unit(&mut rng);
-    let hits = state.search(UID, &query, 10, false).unwrap();
+    let vectors = &VectorTerm::alone(1, &query);
+    let thorough = ImageQuery { vectors, k: 10, accuracy: 10.0, filter: None, slots: None, attributes: false };
+    let hits = state.search_in(UID, &thorough).unwrap();
     let answered = AnsweredQuery { uid: UID, vector: 1, query, k: 10, hits, applied: 1 };
     let measured = |answered: &AnsweredQuery| state.recall(answered, || true).unwrap().unwrap();
     assert_eq!(measured(&answered), Recall { expected: 10, found: 10 });
