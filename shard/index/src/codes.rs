@@ -5,6 +5,9 @@
 //!
 //! The error of an estimate grows with the length of what is compared with the code. So the part of a query along the centre is split off:
 //! its product with a residual r is known, because 2 c·r = 1 − |c|² − |r|². That helps texts, which are far from the centre of pictures.
+//!
+//! A row that is nearly equal to the query is compared with the query's own code instead. There that is as exact, and it has no error at
+//! all for the query's own row: so an image is found by its embedding even among thousands of frames of one scene.
 
 use std::f32::consts::PI;
 
@@ -24,6 +27,11 @@ const QUERY_STEP: f32 = 0.586;
 const DEVIATION: f32 = 0.8;
 /// Standard deviations in the error of a candidate.
 const SIGMAS: f32 = 2.5;
+
+/// Codes are nearly equal if fewer than one in so many bits differ: their residuals have a cosine of 0.95 or more.
+const NEARLY_EQUAL: u32 = 10;
+/// Only rows are checked for that whose code differs from the query's signs in fewer than one of so many bits.
+const MAYBE_EQUAL: u32 = 3;
 
 /// Size of the code of an embedding with so many numbers.
 pub(super) fn code_bytes(dimension: usize) -> usize {
@@ -72,11 +80,16 @@ impl Quantiser {
     #[inline(always)]
     pub(super) fn dot_of_rows(&self, a: &Row<'_>, b: &Row<'_>) -> f32 {
         let [differing] = distances(a.high, words(b.high).map(|word| [word]));
-        let (x, y) = (a.scales.whole, b.scales.whole);
+        self.dot_of_codes(differing, a.scales.whole, b.scales.whole)
+    }
+
+    /// The same from the distance of their codes, and the lengths of their residuals.
+    #[inline(always)]
+    fn dot_of_codes(&self, differing: u32, x: f32, y: f32) -> f32 {
         1.0 - (x * x + y * y) / 2.0 + x * y * self.cosines[differing as usize]
     }
 
-    pub(super) fn query(&self, embedding: &[f32]) -> Query {
+    pub(super) fn query(&self, embedding: &[f32]) -> Query<'_> {
         const HIGHEST: f32 = ((1 << QUERY_BITS) - 1) as f32;
         let (along, centre_squared) = (dot(embedding, &self.centre), dot(&self.centre, &self.centre));
         // Any number of centres gives right estimates. A large one would magnify rounding errors.
@@ -89,7 +102,10 @@ impl Quantiser {
         let product: f32 =
             levels.iter().zip(&residual).map(|(level, number)| (2.0 * f32::from(*level) - HIGHEST) * number).sum();
         let word = |levels: &[u8], bit: usize| words(&packed(levels, |level| level >> bit & 1 == 1)).sum();
+        let (code, scales) = self.encode(embedding);
         Query {
+            quantiser: self,
+            own: (words(&code).map(|word| [word]).collect(), scales.whole),
             planes: levels.chunks_exact(64).map(|levels| std::array::from_fn(|bit| word(levels, bit))).collect(),
             scale: squares / product.max(f32::MIN_POSITIVE),
             length: squares.sqrt(),
@@ -110,8 +126,11 @@ fn packed<T>(items: &[T], is_set: impl Fn(&T) -> bool) -> Vec<i8> {
 }
 
 /// The residual of a query. Each of its numbers is a sum of ±1, ±2 and ±4, times `scale`.
-pub(super) struct Query {
-    /// The signs of these, the smallest first, for each word of a code.
+pub(super) struct Query<'a> {
+    quantiser: &'a Quantiser,
+    /// Its code as a row would have it, and the length of that row's residual.
+    own: (Vec<[u64; 1]>, f32),
+    /// The signs of the three terms, the smallest first, for each word of a code.
     planes: Vec<[u64; QUERY_BITS]>,
     scale: f32,
     length: f32,
@@ -120,12 +139,18 @@ pub(super) struct Query {
     slope: f32,
 }
 
-impl Query {
+impl Query<'_> {
     /// Estimates the inner product with the embedding of a row.
     #[inline(always)]
     pub(super) fn score(&self, row: &Row<'_>) -> f32 {
         let differing = distances(row.high, self.planes.iter().copied());
         let bits = 8 * row.high.len() as i32;
+        if differing[QUERY_BITS - 1] * MAYBE_EQUAL < bits as u32
+            && let [from_own] = distances(row.high, self.own.0.iter().copied())
+            && from_own * NEARLY_EQUAL < bits as u32
+        {
+            return self.quantiser.dot_of_codes(from_own, self.own.1, row.scales.whole);
+        }
         let product: i32 = (0..).zip(differing).map(|(bit, differing)| (bits - 2 * differing as i32) << bit).sum();
         self.offset - self.slope * row.scales.whole * row.scales.whole + product as f32 * self.scale * row.scales.high
     }

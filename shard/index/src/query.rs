@@ -8,14 +8,14 @@ use super::{codes, quantize};
 /// What a search compares the rows of one view with.
 pub(super) enum Query<'a> {
     Bytes(quantize::Query),
-    Codes(codes::Query),
+    Codes(codes::Query<'a>),
     /// One of the rows, of which there is only its code.
     Code(&'a codes::Quantiser, Row<'a>),
 }
 
 impl<'a> Query<'a> {
     /// For `embedding`, whose numbers must be finite.
-    pub(super) fn new(view: &View, embedding: &[f32]) -> Self {
+    pub(super) fn new(view: &'a View, embedding: &[f32]) -> Self {
         view.quantiser()
             .map_or_else(|| Self::Bytes(quantize::Query::new(embedding)), |of| Self::Codes(of.query(embedding)))
     }

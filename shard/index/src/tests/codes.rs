@@ -85,14 +85,10 @@ fn many_clusters_frames_and_duplicates_are_found_with_few_repairs() {
     for (name, vectors) in
         [("clusters", clustered(rng, 8_000, DIMENSION, 400)), ("frames", frames), ("same", duplicates)]
     {
-        let (index, scanned) = (indexed(&vectors, of_codes(DIMENSION)), LiveIndex::new(of_codes(DIMENSION)).unwrap());
-        vectors.iter().enumerate().for_each(|(i, vector)| scanned.insert(key(i), vector));
-        assert!(scanned.shorten_if_large());
+        let index = indexed(&vectors, of_codes(DIMENSION));
         let (k, step) = if name == "same" { (1_000, 97) } else { (1, 1) };
-        let has =
-            |index: &LiveIndex, i: usize| index.search(&vectors[i], k).unwrap().iter().any(|hit| hit.key == key(i));
-        // Codes cannot tell all frames apart, so the graph must find what a scan of them finds.
-        let missed = (0..vectors.len()).step_by(step).filter(|i| !has(&index, *i) && has(&scanned, *i)).count();
+        let has = |i: usize| index.search(&vectors[i], k).unwrap().iter().any(|hit| hit.key == key(i));
+        let missed = (0..vectors.len()).step_by(step).filter(|i| !has(*i)).count();
         let extra = index.stats().extra_links;
         assert!(missed == 0 && extra < vectors.len() / 100, "{name}: {missed} are missed, {extra} extra links");
     }

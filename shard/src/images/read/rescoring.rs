@@ -22,8 +22,8 @@ use crate::images::vector_index::VectorIndex;
 
 /// Largest difference between two sums of the same products in different order.
 const SUM_TOLERANCE: f32 = 1e-5;
-/// Most hits that an index of codes is asked for to find better ones. It returns 1,000 candidates more, and each is a read.
-const MAX_ASKED_OF_CODES: usize = 640;
+/// Most hits that an index of codes is asked for to find better ones, times the accuracy. It returns 1,000 candidates more, and each is a read.
+const MAX_ASKED_OF_CODES: f32 = 640.0;
 
 /// The score that a candidate of codes is likely to reach at most, if it has this `position` among them, from 0. The further down,
 /// the more candidates there are of which one may be far off. Fitted in a simulation, to a recall of 0.97 for words.
@@ -80,7 +80,8 @@ impl NearestSearch<'_> {
             top.push(ScoredRecord { key, score, place, record });
         }
         self.raced |= selection.is_some_and(|selection| collection.attributes.read().has_lost_of(&selection));
-        let most = if are_codes { MAX_ASKED_OF_CODES } else { MAX_TIED_CANDIDATES };
+        let of_codes = are_codes.then_some((MAX_ASKED_OF_CODES * self.query.accuracy) as usize);
+        let most = of_codes.unwrap_or(usize::MAX).min(MAX_TIED_CANDIDATES);
         let needs_more = match top.floor() {
             Some(worst) => count < most && next_may_reach.is_some_and(|next| next >= worst.max(least)),
             None => in_other_slots && last_may_reach.is_some_and(|last| last >= least),

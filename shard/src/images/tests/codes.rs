@@ -32,3 +32,22 @@ fn pictures_and_words_find_their_nearest() {
         assert!(found >= 570, "{kind}: {found} of 600");
     }
 }
+
+#[test]
+fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
+    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let random = |rng: &mut StdRng| Vec::from_iter((0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0f32)));
+    let (scene, others) = ([random(rng)], Vec::from_iter((0..200).map(|_| random(rng))));
+    let config = ImagesConfig { codes_above_bytes: 0, ..ImagesConfig::default() };
+    let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
+    let mut some = |first: usize, count: usize, of: &[Vec<f32>]| {
+        Vec::from_iter((first..first + count).map(|i| (format!("i{i}"), near(rng, of, 0.03, |x, _| x))))
+    };
+    put_in_eight_bits(&state, 1, &some(0, 200, &others));
+    until("the index has codes", || state.data().collections.live(UID).unwrap().vector(1).unwrap().index.has_codes());
+    let frames = some(200, 4_000, &scene);
+    (2..).zip(frames.chunks(1_000)).for_each(|(index, chunk)| put_in_eight_bits(&state, index, chunk));
+    for (id, embedding) in frames.iter().rev().step_by(200) {
+        assert_eq!(state.search(UID, embedding, 1, false).unwrap()[0].id, *id);
+    }
+}
