@@ -42,6 +42,7 @@ pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
+pub use os::return_free_memory;
 pub use picture::framing::Framing;
 pub use pipeline::budget::max_picture_memory;
 pub use pipeline::fair_queue::Flow;

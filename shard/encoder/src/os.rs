@@ -42,7 +42,7 @@ fn set_time_slice(slice: Duration) {
 
 /// Returns freed memory to the operating system. glibc would keep much of a model's, and so would jemalloc, which the
 /// container images preload.
-pub(crate) fn return_free_memory() {
+pub fn return_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: both allocators take their locks themselves. `Control` is the documented type of jemalloc's `mallctl`, and a
     // purge reads and writes no values. 4096 stands for all arenas.

@@ -159,12 +159,13 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
 }
 
 /// What is written during a backup or the transfer of a snapshot stays in the store's memory, until writes after their end replace it. If
-/// that has filled the memory, no such writes come.
+/// that has filled the memory, no such writes come. And the allocator keeps what deleted collections have freed.
 fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
     let (memory, disk) = (&data.config.memory, &data.config.disk_space);
     if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {
         *last = Instant::now();
         data.table.release_old_versions()?;
+        omma_encoder::return_free_memory();
     }
     Ok(())
 }
