@@ -101,6 +101,8 @@ def _vectors(name: str, column: Any) -> list[Any]:
     """Returns a view of float32 for each row: a Python float for each number would cost more than all the rest."""
     if column.null_count == len(column):
         return [None] * len(column)
+    # A tensor is an extension of a list.
+    column = column.storage if isinstance(column, pa.ExtensionArray) else column
     kind = getattr(column.type, "value_type", pa.null())
     if not (pa.types.is_floating(kind) or pa.types.is_integer(kind)):
         raise invalid_argument(f"the column {name} must have lists of floats, not {column.type}")

@@ -79,6 +79,9 @@ def open_source(source: Any) -> Items:
     """Raises InvalidArgumentError for unsupported sources."""
     if isinstance(source, (str, os.PathLike)):
         path = Path(source).expanduser()
+        if path.is_dir() and _is_parquet(path):
+            # Spark and pyarrow write a table as a folder of parts.
+            return open_source(sorted(path.glob("*.parquet")) or path / "*.parquet")
         if path.is_dir():
             return _read_folder(path)
         if path.suffix.lower() in _TABLES:
@@ -138,6 +141,8 @@ def _to_item(number: int, entry: Any) -> Item:
 def _item(number: int | str, image_id: Any, picture: Any, attributes: Mapping[str, Any] | None = None) -> Item:
     if is_missing(image_id):
         return Item(f"entry {number}", None, error="it has no id")
+    if isinstance(image_id, bytes):
+        return Item(f"entry {number}", None, error="its id is bytes, and must be a text or an integer")
     # pandas turns integers into floats if one of them is missing.
     is_integer = isinstance(image_id, float) and image_id.is_integer()
     return Item(str(int(image_id) if is_integer else image_id), picture, attributes)

@@ -64,6 +64,16 @@ def test_bad_rows_fail_alone(vectors: omma.Collection, tmp_path: Path) -> None:
     assert contents(vectors)[0][0] == "h" and [*contents(vectors)[0][2]] == [0, 1]
 
 
+def test_tensors_in_a_folder_of_parts(vectors: omma.Collection, tmp_path: Path) -> None:
+    (folder := tmp_path / "all.parquet").mkdir()
+    tensors = pa.FixedShapeTensorArray.from_numpy_ndarray(np.eye(2, dtype=np.float32))
+    write(folder / "part-0.parquet", id=["a", "b"], embedding=tensors)
+    write(folder / "part-1.parquet", id=[b"c", b"d"], embedding=tensors)
+    report = vectors.ingest(folder)
+    assert (report.created, len(report.failed)) == (2, 2)
+    assert vectors.get("b", embedding=True).embedding == pytest.approx([0, 1])
+
+
 def test_bad_files(vectors: omma.Collection, tmp_path: Path) -> None:
     (tmp_path / "broken.parquet").write_text("PAR1")
     write(tmp_path / "other.parquet", vector=[[1.0, 0]])
