@@ -8,20 +8,12 @@ import time
 
 from . import plot
 from .cluster import ROOT, SETTLE, Cluster, cpu_seconds
+from .table import head, row
 
 # Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
 CHECKED, TIMED = 200, 2_000
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
-
-
-def row(*cells):
-    print("| " + " | ".join(map(str, cells)) + " |", flush=True)
-
-
-def head(*cells):
-    print()
-    row(*cells)
-    row(*["---"] * len(cells))
+OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
 
 
 def store(cluster, data, *more):
@@ -89,9 +81,9 @@ def growth(count, dimension, memory, shard_flags):
         titles = ["memory, GB", "disk, GB", "CPU ms for a search"]
         plots = [(title, [(point[0], point[i]) for point in points]) for i, title in enumerate(titles, 1)]
         (ROOT / "target/measure/large-growth.svg").write_text(plot.panels(plots))
-        head("filter", "recall@10", "CPU ms", "median ms", "p99 ms")
-        for share in (0.3, 0.01):
-            row(f"{share:.0%}", *shown(search(cluster, data, "--share", share)))
+        head("search", "recall@10", "CPU ms", "median ms", "p99 ms")
+        for name, flags in OTHER_SEARCHES.items():
+            row(name, *shown(search(cluster, data, *flags)))
         seconds = [f"{first_answer_after_kill(cluster, data):.1f}" for _ in range(3)]
         print(f"\nFirst answer after kill -9: {', '.join(seconds)} s")
 
@@ -139,3 +131,19 @@ def groups(count, dimension, _memory, shard_flags):
             memory, threads = subprocess.check_output(["ps", "-o", "rss=,nlwp=", "-p", str(node)]).split()
             status = len(json.dumps(cluster.omma("status"))) / 1e3
             row(number, f"{idle:.1f}", int(memory) * 1024 // 10**6, int(threads), f"{status:.0f}", *shown(search(cluster, data)))
+
+
+def tiny(_count, dimension, _memory, shard_flags):
+    """What each of many collections with one image adds to a server."""
+    head("collections", "memory, KB each", "disk, KB each")
+    with Cluster(shard_flags=shard_flags) as cluster:
+
+        def after(numbers):
+            for number in numbers:
+                cluster.bench("ingest", "-c", f"tiny-{number}", "--count", 1, "--dimension", dimension, "--clusters", 1)
+            cluster.wait_idle()
+            return cluster.resident_bytes("RssAnon"), disk_bytes(cluster)
+
+        # The first ones also start threads and fill caches.
+        before, then = after(range(100)), after(range(100, 900))
+        row(800, *(f"{(more - less) / 800 / 1e3:.0f}" for less, more in zip(before, then)))
