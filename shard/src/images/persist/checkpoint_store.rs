@@ -8,7 +8,8 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::thread::JoinHandle;
+use std::thread::{JoinHandle, sleep};
+use std::time::{Duration, Instant};
 
 use omma_proto::internal::v1::{CheckpointFiles, SmallFile};
 use sled::InlineArray;
@@ -172,16 +173,23 @@ pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Resul
     (0..written.parts as u8).map(|part| PartReader::new(&db, part)).collect()
 }
 
+/// Waits a little for the store's lock: a child process that is just starting may still have a copy of one that was closed.
 fn open(folder: &Path) -> Result<Db> {
-    let path = folder.to_owned();
-    sled::Config {
-        path,
+    const PATIENCE: Duration = Duration::from_secs(2);
+    let config = sled::Config {
+        path: folder.to_owned(),
         cache_capacity_bytes: CACHE_BYTES,
         flush_every_ms: None,
         zstd_compression_level: COMPRESSION_LEVEL,
         ..sled::Config::default()
+    };
+    let begun = Instant::now();
+    loop {
+        match config.open() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock && begun.elapsed() < PATIENCE => sleep(PATIENCE / 200),
+            opened => return opened,
+        }
     }
-    .open()
 }
 
 fn key(part: u8, chunk: u32) -> [u8; 5] {
