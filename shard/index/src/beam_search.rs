@@ -91,7 +91,8 @@ impl Visited {
         Self { words, rows }
     }
 
-    /// Adds the `rows` from a position on, and keeps those of them that were not in the set. Whether a row is new cannot be predicted, so there is no branch.
+    /// Adds `rows[from..]` to the set, and removes from `rows` those that it had already. It does not branch on that, because the
+    /// processor could not predict it.
     fn keep_new(&mut self, rows: &mut Vec<usize>, from: usize) {
         let mut kept = from;
         for at in from..rows.len() {

@@ -6,8 +6,8 @@
 //! The error of an estimate grows with the length of what is compared with the code. So the part of a query along the centre is split off:
 //! its product with a residual r is known, because 2 c·r = 1 − |c|² − |r|². That helps texts, which are far from the centre of pictures.
 //!
-//! A row that is nearly equal to the query is compared with the query's own code instead. There that is as exact, and it has no error at
-//! all for the query's own row: so an image is found by its embedding even among thousands of frames of one scene.
+//! A row that is nearly equal to the query is compared with the query's own code instead. At such small angles that estimate is as good,
+//! and equal codes score highest: so an image is found by its embedding even among thousands of frames of one scene.
 
 use std::f32::consts::PI;
 
@@ -30,7 +30,7 @@ const SIGMAS: f32 = 2.5;
 
 /// Codes are nearly equal if fewer than one in so many bits differ: their residuals have a cosine of 0.95 or more.
 const NEARLY_EQUAL: u32 = 10;
-/// Only rows are checked for that whose code differs from the query's signs in fewer than one of so many bits.
+/// A row cannot be nearly equal to a query if one in so many bits of its code differs from the query's signs.
 const MAYBE_EQUAL: u32 = 3;
 
 /// Size of the code of an embedding with so many numbers.

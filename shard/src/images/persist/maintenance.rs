@@ -158,8 +158,8 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     Ok(busy)
 }
 
-/// What is written during a backup or the transfer of a snapshot stays in the store's memory, until writes after their end replace it. If
-/// that has filled the memory, no such writes come. And the allocator keeps what deleted collections have freed.
+/// Frees memory that would otherwise keep a full node full. The store holds what was written during a backup or the transfer of a
+/// snapshot until further writes come, and a full node refuses those. The allocator holds what deleted collections have freed.
 fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
     let (memory, disk) = (&data.config.memory, &data.config.disk_space);
     if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {

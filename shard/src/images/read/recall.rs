@@ -1,5 +1,5 @@
 //! Measures the recall of searches: repeats a query by exact search, and counts what the index missed. An index of codes is searched
-//! more thoroughly instead: reading all of its embeddings would take hours, and empty the page cache.
+//! more thoroughly instead: reading all of its embeddings would take too long, and empty the page cache.
 
 use omma_common::ids::VectorId;
 use omma_common::topk::TopK;

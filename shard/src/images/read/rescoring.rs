@@ -22,7 +22,8 @@ use crate::images::vector_index::VectorIndex;
 
 /// Largest difference between two sums of the same products in different order.
 const SUM_TOLERANCE: f32 = 1e-5;
-/// Most hits that an index of codes is asked for to find better ones, times the accuracy. It returns 1,000 candidates more, and each is a read.
+/// Most hits that an index of codes is asked for to find better ones; the query's accuracy multiplies it. The index returns 1,000
+/// candidates more, and each is a read.
 const MAX_ASKED_OF_CODES: f32 = 640.0;
 
 /// The score that a candidate of codes is likely to reach at most, if it has this `position` among them, from 0. The further down,
