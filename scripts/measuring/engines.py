@@ -24,6 +24,15 @@ def fvecs(path):
     return numpy.ascontiguousarray(numbers.reshape(-1, dimension + 1)[:, 1:])
 
 
+def as_fvecs(path, copy):
+    """`path`, or if that is an array of NumPy, its `copy` in the format that `omma-bench` reads."""
+    if path.suffix != ".npy":
+        return path
+    rows = numpy.load(path).astype(numpy.float32)
+    numpy.hstack([numpy.full((len(rows), 1), rows.shape[1], numpy.int32).view(numpy.float32), rows]).tofile(copy)
+    return copy
+
+
 class Library:
     """An engine in this process. `searches` has a function for each setting: from a query to the rows of its hits."""
 

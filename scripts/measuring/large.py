@@ -13,7 +13,7 @@ from .table import head, row
 # Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
 CHECKED, TIMED = 200, 2_000
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
-OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
+OTHER_SEARCHES = {"accuracy 0.8": ["--accuracy", 0.8], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
 
 
 def store(cluster, data, *more):
@@ -90,13 +90,13 @@ def growth(count, dimension, memory, shard_flags):
 
 def churn(count, dimension, memory, shard_flags):
     """Replaces a third of the vectors, scattered over all, by others from new clusters."""
-    head("", "memory at the peak, MB", "recall@10", "CPU ms", "median ms", "p99 ms")
+    head("", "CPU min for the writes", "memory at the peak, MB", "recall@10", "CPU ms", "median ms", "p99 ms")
     with Cluster(memory=memory, shard_flags=shard_flags) as cluster:
         peak = watch_peak(cluster)
         for name, replaced in (("before", 0), ("after", 34)):
             data = ["--count", count, "--dimension", dimension, "--replaced", replaced]
-            store(cluster, data)
-            row(name, f"{peak[0] / 1e6:,.0f}", *shown(search(cluster, data)))
+            minutes = store(cluster, data) / 60
+            row(name, f"{minutes:.1f}", f"{peak[0] / 1e6:,.0f}", *shown(search(cluster, data)))
 
 
 def full(count, dimension, memory, shard_flags):

@@ -11,6 +11,7 @@ use std::ops::{Deref, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use fjall::config::PartitioningPolicy;
 use fjall::util::prefix_to_range;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
 use xxhash_rust::xxh3::xxh3_128;
@@ -153,8 +154,15 @@ impl Store {
 
     /// Opens or creates a table.
     pub fn table(&self, name: &str) -> Result<Table, StoreError> {
-        let options =
-            || KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES).expect_point_read_hits(true);
+        let options = || {
+            // Otherwise a read loads the whole index or filter of a large file, half a megabyte, once these outgrow the cache.
+            let but_new_files = || PartitioningPolicy::new([false, true]);
+            KeyspaceCreateOptions::default()
+                .max_memtable_size(MEMTABLE_BYTES)
+                .expect_point_read_hits(true)
+                .index_block_partitioning_policy(but_new_files())
+                .filter_block_partitioning_policy(but_new_files())
+        };
         let keyspace = self.0.database.keyspace(name, options).map_err(|e| self.0.error(e))?;
         Ok(Table(TableView { snapshot: None, keyspace, inner: self.0.clone() }))
     }

@@ -1,8 +1,10 @@
-//! Writes the embeddings of pictures to a file, for comparison with other programs.
+//! Writes the embeddings of pictures or texts to a file, for comparison with other programs.
 //!
-//! `embed OUT.npy [--model DIR] [--list FILE | PICTURE ...]` writes the embeddings as a NumPy array of f32 (rows in the
+//! `embed OUT.npy [--model MODEL] [--list FILE | PICTURE ...]` writes the embeddings as a NumPy array of f32 (rows in the
 //! order of `OUT.npy.names`, one path per line). Pictures without an embedding are listed in `OUT.npy.errors` with the
 //! reason. Prints the number of pictures per second: the rate of the encoder alone.
+//!
+//! With `--texts FILE` it embeds the lines of that file instead.
 
 use std::fs;
 use std::io::{self, BufWriter, Write};
@@ -17,28 +19,34 @@ use omma_encoder::{Device, Encoder, EncoderConfig, Flow, ModelSource};
 
 /// Pictures in flight: enough to keep decoding and inference busy.
 const IN_FLIGHT: usize = 16;
+const PATIENCE: Duration = Duration::from_secs(60);
+const USAGE: &str = "usage: embed OUT.npy [--model MODEL] [--texts FILE | --list FILE | PICTURE ...]";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
-    let out = PathBuf::from(arguments.next().ok_or("usage: embed OUT.npy [--model DIR] [--list FILE | PICTURE ...]")?);
+    let out = PathBuf::from(arguments.next().ok_or(USAGE)?);
     let library = omma_common::fetch::onnxruntime()?;
     let mut config = EncoderConfig { device: Device::Cpu, runtime_library: Some(library), ..EncoderConfig::default() };
-    let mut pictures = Vec::new();
+    let (mut pictures, mut texts) = (Vec::new(), None);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
             "--list" => {
                 let list = fs::read_to_string(arguments.next().ok_or("--list needs a file")?)?;
                 pictures.extend(list.lines().map(str::to_owned));
             }
-            "--model" => {
-                config.model = ModelSource::Directory(arguments.next().ok_or("--model needs a folder")?.into())
-            }
+            "--texts" => texts = Some(fs::read_to_string(arguments.next().ok_or(USAGE)?)?),
+            "--model" => config.model = ModelSource::named(arguments.next().ok_or(USAGE)?.into()),
             _ => pictures.push(argument),
         }
     }
     let encoder = Encoder::start(config)?;
     eprintln!("{:?}", encoder.default_model().info());
-    tokio::runtime::Runtime::new()?.block_on(embed(&encoder, pictures, &out))
+    let (runtime, model) = (tokio::runtime::Runtime::new()?, encoder.default_model());
+    let Some(texts) = texts else { return runtime.block_on(embed(&encoder, pictures, &out)) };
+    let rows = texts.lines().map(|text| runtime.block_on(model.embed_text(text, Deadline::after(PATIENCE))));
+    let rows = rows.map(|text| Ok(text?.embedding.ok_or("a text names no known thing")?));
+    let rows = rows.collect::<Result<Vec<_>, Box<dyn std::error::Error>>>()?;
+    Ok(write_npy(&out, &rows, model.info().dimension as usize)?)
 }
 
 async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(), Box<dyn std::error::Error>> {
@@ -48,7 +56,7 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
         .map(|path| async move {
             let result = match tokio::fs::read(&path).await {
                 Ok(bytes) => {
-                    let deadline = Deadline::after(Duration::from_secs(60));
+                    let deadline = Deadline::after(PATIENCE);
                     encoder
                         .encode(Bytes::from(bytes), from_ref(encoder.default_model()), Flow::COMMON, deadline, false)
                         .await
