@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | [`learn`] | labels | a projection, if one does better in a trial |
 //! | [`interests`] | likes | clusters, and their turns among the hits |
+//! | [`hubs_last`] | candidates | those that are peculiar to an interest |
 //! | [`diverse`] | candidates | hits that differ from each other |
 //!
 //! All embeddings of a call have unit length, finite numbers and the same dimension.
@@ -12,6 +13,7 @@
 
 mod diversity;
 mod fit;
+mod hubness;
 mod interests;
 mod quality;
 #[cfg(test)]
@@ -20,6 +22,7 @@ mod trial;
 
 pub use diversity::diverse;
 pub use fit::Method;
+pub use hubness::hubs_last;
 pub use interests::{Interest, interests, nearest, turns};
 pub use quality::Quality;
 pub use trial::{Chosen, Learned, MIN_CLASSES, MIN_IMAGES, Trial, learn};

@@ -8,7 +8,7 @@ use omma_common::duplicates::marks;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_IDS;
 use omma_common::vector::{normalise, to_bytes};
-use omma_learn::{Interest, nearest};
+use omma_learn::{Interest, hubs_last, nearest};
 use omma_proto::internal::v1::{Calibration, VectorQuery};
 use omma_proto::v1 as pb;
 
@@ -24,6 +24,8 @@ use crate::scatter::merge::{EncodedQuery, RequestOptions};
 const MAX_INTERESTS: usize = 16;
 /// The weight of an interest's dislikes, if that of its likes is 1.
 const DISLIKE_WEIGHT: f32 = 0.5;
+/// So many of an interest's best candidates are compared with each other.
+const NEIGHBOURHOOD: usize = 40;
 
 /// Images, and the embedding of each.
 #[derive(Default)]
@@ -51,6 +53,9 @@ pub(super) async fn recommend(
     let mut found = Box::pin(candidates(reader, &queries, &history, &options)).await?;
     for (query, answer) in queries.iter().zip(&mut found) {
         Box::pin(diversity::choose(reader, query, &mut answer.hits)).await?;
+    }
+    if queries[0].diversity == 0.0 {
+        Box::pin(put_hubs_last(reader, vector, &mut found)).await?;
     }
     let unseen_count = found.first().map_or(0, |answer| answer.unseen_count);
     let hits = take_turns(&interests, found.into_iter().map(|answer| answer.hits).collect(), k);
@@ -82,6 +87,28 @@ async fn candidates(
         }
     }
     Ok(found)
+}
+
+/// Reorders the best candidates of each interest; see [`hubs_last`].
+async fn put_hubs_last(
+    reader: GroupReader<'_>,
+    vector: &pb::NamedVector,
+    found: &mut [pb::SearchResponse],
+) -> Result<(), ApiError> {
+    let best =
+        |answer: &mut pb::SearchResponse| Vec::from_iter(answer.hits.drain(..NEIGHBOURHOOD.min(answer.hits.len())));
+    let best = Vec::from_iter(found.iter_mut().map(best));
+    let ids: BTreeSet<String> = best.iter().flatten().map(|hit| hit.id.clone()).collect();
+    let known = get::embeddings(reader, vector, ids.into_iter().collect()).await?;
+    let reordered = move |mut hits: Vec<pb::Hit>| {
+        // The others were deleted meanwhile.
+        hits.retain(|hit| known.contains_key(&hit.id));
+        let (scores, embeddings): (Vec<_>, Vec<_>) = hits.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
+        Vec::from_iter(hubs_last(&scores, &embeddings).into_iter().map(|at| std::mem::take(&mut hits[at])))
+    };
+    let best = compute(move || Vec::from_iter(best.into_iter().map(reordered))).await?;
+    found.iter_mut().zip(best).for_each(|(answer, best)| drop(answer.hits.splice(..0, best)));
+    Ok(())
 }
 
 /// What the searches of all interests have in common, and their vector.
@@ -160,6 +187,7 @@ fn plan(
     let nearest_like =
         |dislike: &Vec<f32>| nearest(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
     let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
+    let k = if common.diversity > 0.0 { common.k } else { common.k.max(NEIGHBOURHOOD) };
     let query = |interest: &Interest| {
         let (mut avoided, mut without) =
             (vec![0.0; dimension], Vec::from_iter(interest.likes.iter().map(|at| likes.ids[*at].clone())));
@@ -174,7 +202,7 @@ fn plan(
         let (embedding, scale) = mixture::sum(&terms, calibration, dimension).unwrap_or_else(first);
         let vectors =
             vec![VectorQuery { vector_id, embedding: to_bytes(&embedding), weight: 1.0, ..Default::default() }];
-        EncodedQuery { vectors, scale, without, ..common.clone() }
+        EncodedQuery { k, vectors, scale, without, ..common.clone() }
     };
     let queries = interests.iter().map(query).collect();
     (interests, queries)
