@@ -5,7 +5,9 @@
 //! memory that its searches read (2.26.6).
 
 use std::collections::HashSet;
+use std::sync::{Arc, Weak};
 
+use parking_lot::RwLock;
 use usearch::{Index, IndexOptions, MetricKind, ScalarKind, VectorType};
 
 use super::graph::Graph;
@@ -21,6 +23,8 @@ type Item = [i8; size_of::<u32>()];
 pub(super) struct Builder {
     /// `None` unless it is needed for inserts: searches do not use it.
     engine: Option<Index>,
+    /// The rows that the engine's metric compares. It is set once: usearch never frees a metric that was replaced (2.26.6).
+    compared: Weak<RwLock<View>>,
     /// The engine's own file, while the engine is not loaded.
     saved: Vec<u8>,
     config: IndexConfig,
@@ -30,7 +34,7 @@ pub(super) struct Builder {
 
 impl Builder {
     pub(super) fn new(config: &IndexConfig) -> Self {
-        Self { engine: None, saved: Vec::new(), config: config.clone(), levels: Vec::new() }
+        Self { engine: None, compared: Weak::new(), saved: Vec::new(), config: config.clone(), levels: Vec::new() }
     }
 
     /// A builder of a restored graph, from what [`Builder::levels`] and [`Builder::save`] have returned.
@@ -106,8 +110,14 @@ impl Builder {
         removed
     }
 
-    fn add(&self, engine: &mut Index, view: &View, rows: &[usize], threads: usize) -> Result<(), IndexError> {
-        compare_rows_of(view.clone(), engine)?;
+    fn add(&mut self, engine: &mut Index, view: &View, rows: &[usize], threads: usize) -> Result<(), IndexError> {
+        if let Some(compared) = self.compared.upgrade() {
+            *compared.write() = view.clone();
+        } else {
+            let compared = Arc::new(RwLock::new(view.clone()));
+            self.compared = Arc::downgrade(&compared);
+            compare_rows_of(compared, engine)?;
+        }
         // The noise in the scores of codes hides what more candidates would gain.
         engine.change_expansion_add(self.config.expansion_add.div_ceil(if view.quantiser().is_some() { 2 } else { 1 }));
         let need = engine.size() + rows.len();
@@ -167,10 +177,10 @@ impl Builder {
 
 /// Sets a metric that compares the rows of two items. `view` must have all rows that the engine has or gets.
 #[allow(unsafe_code)]
-fn compare_rows_of(view: View, index: &mut Index) -> Result<(), IndexError> {
+fn compare_rows_of(view: Arc<RwLock<View>>, index: &mut Index) -> Result<(), IndexError> {
     // SAFETY: the engine calls the metric with pointers to two of its items.
     let row = |at: *const i8| u32::from_le_bytes(unsafe { at.cast::<Item>().read() }.map(i8::cast_unsigned)) as usize;
-    i8::change_metric(index, Box::new(move |a, b| 1.0 - view.dot_of_rows(row(a), row(b)))).map_err(engine_error)
+    i8::change_metric(index, Box::new(move |a, b| 1.0 - view.read().dot_of_rows(row(a), row(b)))).map_err(engine_error)
 }
 
 fn file_of(engine: &Index) -> Result<Vec<u8>, IndexError> {
