@@ -23,7 +23,7 @@ type Item = [i8; size_of::<u32>()];
 pub(super) struct Builder {
     /// `None` unless it is needed for inserts: searches do not use it.
     engine: Option<Index>,
-    /// The rows that the engine's metric compares. It is set once: usearch never frees a metric that was replaced (2.26.6).
+    /// The rows that the engine's metric compares. The metric is set once: usearch never frees one that was replaced (2.26.6).
     compared: Weak<RwLock<View>>,
     /// The engine's own file, while the engine is not loaded.
     saved: Vec<u8>,
