@@ -34,7 +34,8 @@ RUN find . -name '*.rs' -not -path './target/*' -exec touch {} + \
     && cargo build --release --locked -p omma-cli -p omma-shard -p omma-coordinator \
     && mkdir /out \
     && cp target/release/omma target/release/omma-shard target/release/omma-coordinator /out/ \
-    && rustc -vV > /tmp/rustc && scripts/sbom "$(sed -n 's/^host: //p' /tmp/rustc)" > /out/sbom.cdx.json
+    && scripts/sbom > /out/sbom.cdx.json \
+    && scripts/sbom --licenses > /out/LICENSE-THIRD-PARTY
 
 # The pinned inference library. The code downloads and checks it.
 FROM builder AS onnxruntime
@@ -62,8 +63,8 @@ RUN apt-get update \
     && useradd --uid 10001 --gid omma --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin omma \
     && install -d -o omma -g omma -m 0750 /var/lib/omma
 COPY LICENSE /usr/share/doc/omma/
-# Bill of materials of the programs, as CycloneDX.
-COPY --from=builder /out/sbom.cdx.json /usr/share/doc/omma/
+# Bill of materials of the programs, as CycloneDX, and the licences of their crates and of the built-in model.
+COPY --from=builder /out/sbom.cdx.json /out/LICENSE-THIRD-PARTY /usr/share/doc/omma/
 ARG VERSION=dev
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="Omma" \
@@ -96,8 +97,6 @@ USER 10001:10001
 # Common base of both images for shard nodes. The model is part of the program.
 FROM with-libheif AS node
 COPY --from=builder /out/omma-shard /usr/local/bin/
-COPY shard/encoder/models/efficientnet-lite0/LICENSE.weights shard/encoder/models/efficientnet-lite0/LICENSE.wordnet \
-    shard/encoder/models/efficientnet-lite0/NOTICE /usr/share/doc/omma/model/
 ENV OMMA_DATA=/var/lib/omma OMMA_LISTEN=0.0.0.0:7701 OMMA_ADMIN_LISTEN=0.0.0.0:7711
 VOLUME /var/lib/omma
 EXPOSE 7701 7711
