@@ -1,0 +1,144 @@
+# A tag publishes a release: see "Releasing" in CONTRIBUTING.md. Started by hand, this builds everything and publishes nothing.
+# Jobs that compile have no right to publish, and each job that publishes has the right for one destination.
+name: release
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+permissions:
+  contents: read
+concurrency: release-${{ github.ref }}
+env:
+  REGISTRY: ${{ vars.REGISTRY }}
+jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - run: echo "${REGISTRY:?set this variable in the settings of the repository}"
+      - if: github.event_name == 'push'
+        run: scripts/release/notes "$GITHUB_REF_NAME"
+
+  checks:
+    needs: version
+    uses: ./.github/workflows/checks.yml
+
+  programs:
+    needs: version
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, target: x86_64 }
+          - { runner: ubuntu-24.04-arm, target: aarch64 }
+          # Not for Intel: ONNX Runtime has no wheels for it since 1.24.
+          - { runner: macos-15, target: aarch64 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with: { python-version: "3.13" }
+      - id: prepare
+        run: .github/prepare-runner rust
+      # These two steps are client/python/wheel, on Linux in a container with an old glibc.
+      - run: scripts/sbom --licenses > client/python/LICENSE-THIRD-PARTY
+      - uses: PyO3/maturin-action@86b9d133d34bc1b40018696f782949dac11bd380 # v1.49.4
+        env:
+          # The same as the wheels of ONNX Runtime, as is manylinux below.
+          MACOSX_DEPLOYMENT_TARGET: "14.0"
+        with:
+          maturin-version: v1.16.0
+          rust-toolchain: ${{ steps.prepare.outputs.rust }}
+          target: ${{ matrix.target }}
+          manylinux: "2_28"
+          working-directory: client/python
+          args: --release --out dist
+      # The container may leave target/ to root.
+      - run: DIST=$PWD/dist scripts/release/programs client/python/dist/*.whl
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: "programs-${{ matrix.runner }}", path: dist/files, if-no-files-found: error, retention-days: 7 }
+
+  images:
+    needs: version
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - run: .github/prepare-runner disk
+      - run: scripts/release/images
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: "images-${{ matrix.runner }}", path: target/dist/images, if-no-files-found: error, retention-days: 7 }
+
+  assemble:
+    needs: programs
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { pattern: "programs-*", merge-multiple: true, path: target/dist/files }
+      - run: scripts/release/assemble "$REGISTRY"
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: files, path: target/dist/files, if-no-files-found: error, retention-days: 7 }
+
+  publish-images:
+    if: github.event_name == 'push'
+    needs: [checks, images, assemble]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    environment: release
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { name: files, path: target/dist/files }
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { pattern: "images-*", merge-multiple: true, path: target/dist/images }
+      - run: docker login "${REGISTRY%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - run: scripts/release/push "$REGISTRY"
+
+  # This follows the images, because a published wheel can never be replaced.
+  publish-wheels:
+    needs: publish-images
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { name: files, path: files }
+      - run: mkdir dist && mv files/*.whl dist
+      - uses: pypa/gh-action-pypi-publish@ed0c53931b1dc9bd32cbe73a98c7f6766f8a527e # v1.13.0
+        # A second attempt adds the wheels that the first has left out.
+        with: { skip-existing: true }
+
+  publish-release:
+    needs: publish-wheels
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { name: files, path: target/dist/files }
+      - run: scripts/release/notes "$GITHUB_REF_NAME" > notes.md
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "Omma ${GITHUB_REF_NAME#v}" --notes-file notes.md target/dist/files/*
+        env:
+          GH_TOKEN: ${{ github.token }}
