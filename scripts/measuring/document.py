@@ -1,4 +1,4 @@
-"""Writes the results to docs/performance.md, between two marks."""
+"""Writes growth and single writes to docs/performance.md, between two marks, and the other results to a report."""
 
 from .plot import panels
 
@@ -15,28 +15,9 @@ def ratio(a, b):
     return f"{a / b:.2f}" if a and b else "–"
 
 
-def measured_on(results):
-    """The machines and versions, each with its parts, because parts may have been measured at different times."""
-    alike = {}
-    for part, result in results.items():
-        m = result["machine"]
-        where = (
-            f"{m['processor']}, {m['cores']} cores, {m['memory_gib']} GiB of memory, Linux {m['kernel']}; {m['rustc']}; Omma "
-            f"{m['omma']} at {m['commit']}, usearch {m['usearch']}"
-        )
-        alike.setdefault(where, []).append(part)
-    return "".join(f"- {', '.join(parts)}: {where}.\n" for where, parts in alike.items())
-
-
-def preface(results):
-    return (
-        "## Growth, writes and pictures\n\n"
-        f"`scripts/measure` has measured these parts:\n\n{measured_on(results)}\n"
-        "The load generator and the servers share the cores. CPU times are milliseconds per query, for all server processes "
-        "together. *Images/CPU s* counts images that are stored and in the graph. *Index bytes* are the graph's vectors and "
-        "links. *Resident bytes* are the growth of the processes, including the store's cache.\n\n"
-        "To repeat: `scripts/measure`, or single parts with `--only`. The figures are in `docs/performance.json`.\n"
-    )
+def measured_on(result):
+    m = result["machine"]
+    return f"This was measured at commit `{m['commit']}`, on {m['cores']} cores of an {m['processor']}.\n"
 
 
 def three_section(name, found):
@@ -67,36 +48,22 @@ def three_section(name, found):
 
 
 def proposals_section(found):
-    limit = found["fsync_ms"] + found["round_trip_ms"]
     return (
-        f"### Single writes, three nodes\n\n{found['writers']} writers, each with one image at a time: "
-        f"{found['per_second']:.0f} images/s, p50 {found['p50_ms']:.1f} ms, {found['per_fsync']:.1f} proposals per fsync. "
-        f"A single writer: p50 {found['lone_p50_ms']:.2f} ms. That is {found['lone_p50_ms'] / limit:.2f} × the time to "
-        f"append 2,500 bytes with fdatasync ({found['fsync_ms']:.2f} ms) plus a round trip over loopback ({found['round_trip_ms']:.3f} ms).\n"
+        f"## Writes\n\nThree nodes acknowledge a single embedding in {found['lone_p50_ms']:.1f} ms (median), where a sync of the disk "
+        f"takes {found['fsync_ms']:.2f} ms.\n{found['writers']} writers, each with one at a time, store {found['per_second']:,.0f} a second.\n"
     )
 
 
-def inserted(row):
-    """Images that one CPU second stores and adds to the graph; None if that was not measured."""
-    return row["ingest"] and row["ingest"]["images"] / row["ingest"]["cpu_seconds"]
-
-
-def kept_columns(r):
-    bytes_each = [f"{r['index_bytes_each']:.0f}", f"{r['resident_bytes_each']:.0f}"]
-    rate = f"{inserted(r):.0f}" if inserted(r) else "–"
-    return [*bytes_each, rate, f"{r['search']['recall']:.4f}", f"{r['search']['cpu_ms']:.3f}"]
-
-
-KEPT = ["index bytes/image", "resident bytes/image", "images/CPU s", "recall@10", "CPU ms"]
-
-
 def growth_section(rows):
-    text = f"### How cost grows ({rows[0]['dimension']} dimensions, one server)\n\n"
-    text += table(["images", *KEPT], [[f"{r['count']:,}", *kept_columns(r)] for r in rows]) + f"\n![growth]({PLOT})\n"
+    recalls = [r["search"]["recall"] for r in rows]
+    text = (
+        f"## Growth\n\nFrom {rows[0]['count']:,} to {rows[-1]['count']:,} embeddings of {rows[0]['dimension']} numbers, a search "
+        f"goes from {rows[0]['search']['cpu_ms']:.2f} to {rows[-1]['search']['cpu_ms']:.2f} ms of CPU time,\n"
+        f"at a recall@10 of {min(recalls):.3f} to {max(recalls):.3f}.\n\n"
+        f"![CPU time, latency and memory by the number of embeddings]({PLOT})\n"
+    )
     if restart := rows[-1].get("restart"):
-        first, parts = restart["first_answer_seconds"], "; ".join(restart["parts"])
-        text += f"\nWith the most images, the first answer comes {first:.2f} s after `kill -9` and a restart. "
-        text += f"Its steps, measured one by one: {parts}.\n"
+        text += f"\nWith the most embeddings, the first answer came {restart['first_answer_seconds']:.1f} s after `kill -9`.\n"
     return text
 
 
@@ -137,31 +104,30 @@ def benches_section(found):
 
 
 def growth_plot(rows):
-    each = lambda title, of: (title, [(r["count"], of(r)) for r in rows if of(r) is not None])
+    each = lambda title, of: (title, [(r["count"], of(r)) for r in rows])
     return panels([
-        each("images indexed per CPU second", inserted),
-        each("CPU ms per query", lambda r: r["search"]["cpu_ms"]),
-        each("resident bytes per image", lambda r: r["resident_bytes_each"]),
+        each("CPU ms for a search", lambda r: r["search"]["cpu_ms"]),
+        each("99th percentile under load, ms", lambda r: r["search"]["p99_ms"]),
+        each("added memory, MB", lambda r: r["resident_bytes_each"] * r["count"] / 1e6),
     ])
 
 
-def write(results, path):
-    """Replaces the text between the marks, or appends them with the text."""
-    of = lambda part: results.get(part, {}).get("found") or {}
-    sections = [preface(results)]
-    sections += [three_section(name, found) for name, found in of("three").items()]
-    if of("proposals"):
-        sections.append(proposals_section(of("proposals")))
-    if of("growth"):
-        sections.append(growth_section(of("growth")))
-        if len(of("growth")) > 1:
-            (path.parent / PLOT).write_text(growth_plot(of("growth")))
-    if of("pictures"):
-        sections.append(pictures_section(of("pictures")))
-    if of("benches"):
-        sections.append(benches_section(of("benches")))
+def three_sections(found):
+    return "\n".join(three_section(*dataset) for dataset in found.items())
+
+
+def sections(results, **writers):
+    measured = [(section, results[part]) for part, section in writers.items() if part in results]
+    return "\n".join(f"{section(result['found'])}\n{measured_on(result)}" for section, result in measured)
+
+
+def write(results, path, report):
+    """Replaces the text between the marks in `path`, or appends them with the text. What only developers need goes to `report`."""
+    report.write_text(sections(results, three=three_sections, pictures=pictures_section, benches=benches_section))
+    if "growth" in results:
+        (path.parent / PLOT).write_text(growth_plot(results["growth"]["found"]))
     text = path.read_text() if path.exists() else "# Performance\n"
     before, _, rest = text.partition(BEGIN)
     after = rest.partition(END)[2]
-    body = "\n".join(sections)
-    path.write_text(f"{before.rstrip()}\n\n{BEGIN}\n\n{body}\n{END}\n{after.lstrip()}")
+    body = sections(results, growth=growth_section, proposals=proposals_section)
+    path.write_text(f"{before.rstrip()}\n\n{BEGIN}\n\n{body}\n{END}\n\n{after.lstrip()}")

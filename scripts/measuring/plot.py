@@ -3,7 +3,7 @@
 import math
 
 WIDTH, HEIGHT, LEFT, BOTTOM, TOP = 300, 210, 52, 34, 30
-INK, LINE = "#444", "#2563a8"
+INK, LINE = "#444", "#b36f00"
 # Keeps the line off the labels.
 OUTLINE = 'stroke="white" stroke-width="4" paint-order="stroke"'
 
