@@ -1,0 +1,47 @@
+"""Makes the home folder of a reader, with all files that the manual's commands name."""
+
+import base64
+import json
+import shutil
+
+from pages import ROOT
+from PIL import Image
+
+PHOTOS = ROOT / "integration-tests/tests/cluster/real_models"
+TINY_MODELS = ROOT / "shard/encoder/models/fixtures/publishers"
+COPIES = {
+    "rocket.jpg": ["query.jpg", "upload.jpg", "a.jpg", "b.jpg", "test-set/1.jpg"],
+    "cat.jpg": ["cat.jpg", "garden/0412.jpg"],
+    "cup.jpg": ["lamp.jpg", "room.jpg", "Pictures/room.jpg", "Pictures/room (1).jpg"],
+}
+
+
+def add_products(home, numbers):
+    """Adds photos of two products to Pictures, and their labels to labels.csv."""
+    with open(home / "labels.csv", "a") as labels:
+        for product, name in {"boots": "rocket.jpg", "teapot": "cup.jpg"}.items():
+            (home / "Pictures" / product).mkdir(exist_ok=True)
+            for n in numbers:
+                Image.open(PHOTOS / name).rotate(7 * n).save(home / f"Pictures/{product}/{n}.jpg")
+                labels.write(f"{product}/{n}.jpg,{product},{product},{n}\n")
+
+
+def add_tiny_models(home):
+    """Omma takes a folder with the name of a model in place of the hub's."""
+    scores = {"unrelated": 0.0, "alike": 0.5}
+    for name, tiny in {"siglip2": "siglip", "dinov2-small": "dinov2"}.items():
+        shutil.copytree(TINY_MODELS / tiny, home / name)
+        (home / name / "calibration.json").write_text(json.dumps({"pictures": scores, "texts": scores}))
+
+
+def create(home, http):
+    for photo, names in COPIES.items():
+        for name in names:
+            (home / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(PHOTOS / photo, home / name)
+    (home / "labels.csv").write_text("id,label,product,stock\n")
+    add_products(home, [1, 2, 7, 9])
+    picture = base64.b64encode((home / "cat.jpg").read_bytes()).decode()
+    (home / "images.jsonl").write_text(json.dumps({"id": "c.jpg", "picture": picture}) + "\n")
+    (home / "list.txt").write_text(f"http://{http}/v1/collections/photos/images/room.jpg/thumbnail\n")
+    (home / ".curlrc").write_text('fail-with-body\nno-progress-meter\nnoproxy = "*"\n')

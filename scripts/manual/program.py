@@ -1,0 +1,46 @@
+"""Runs the program `omma`: for its help, and as a server."""
+
+import contextlib
+import functools
+import os
+import re
+import socket
+import subprocess
+
+OMMA = os.environ["OMMA_BINARY"]
+# A developer's OMMA_ENDPOINT must not lead the manual's commands to a real cluster.
+ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("OMMA_") or k in ("OMMA_CACHE", "OMMA_ONNXRUNTIME")}
+
+
+@functools.cache
+def help_of(*command):
+    # Without an environment, because the help shows the values of variables.
+    return subprocess.check_output([OMMA, *command, "--help"], text=True, env={})
+
+
+def subcommands(*command):
+    listed = help_of(*command).partition("\nCommands:\n")[2].partition("\n\n")[0]
+    return [name for name in re.findall(r"^  (\S+)", listed, re.MULTILINE) if name != "help"]
+
+
+def commands(*command):
+    """This command and all below it, each as a tuple of words."""
+    yield command
+    for name in subcommands(*command):
+        yield from commands(*command, name)
+
+
+def free_addresses(count):
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [f"127.0.0.1:{each.getsockname()[1]}" for each in sockets]
+
+
+@contextlib.contextmanager
+def server(data, grpc, shard, http):
+    """Runs `omma serve` at these addresses."""
+    flags = ["--data", data, "--listen", grpc, "--shard-listen", shard, "--http", http, "--log", "warn", "--exit-on-stdin-eof"]
+    with subprocess.Popen([OMMA, "serve", *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=ENVIRONMENT) as process:
+        if not process.stdout.readline():
+            raise RuntimeError("omma serve has not started")
+        yield

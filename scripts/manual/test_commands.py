@@ -1,0 +1,89 @@
+"""Runs the commands of each page, as a reader who has a server and an indexed folder. directives.sh says how."""
+
+import contextlib
+import os
+import random
+import shlex
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import home
+import pytest
+from pages import DOCS, blocks, chapters
+from program import ENVIRONMENT, OMMA, server
+
+REAL_MODELS = bool(os.environ.get("CHECK_REAL_MODELS"))
+
+
+class Network:
+    """Loopback addresses for one page, so that the manual's ports are free. On Linux, all of 127.0.0.0/8 is loopback."""
+
+    def __init__(self):
+        self.prefix = f"127.{random.randint(1, 254)}.{random.randint(1, 254)}."
+        self.host = f"{self.prefix}100"
+        self.grpc, self.shard, self.http = (f"{self.host}:{port}" for port in (7700, 7701, 8080))
+
+    def adapt(self, script):
+        serve = f"omma serve --listen {self.grpc} --shard-listen {self.shard} --http {self.http} "
+        script = script.replace("127.0.0.1", self.host).replace("10.0.0.", self.prefix).replace("omma serve ", serve)
+        return f"export OMMA_ENDPOINT=http://{self.grpc}\n{script}"
+
+
+def runs(page):
+    """The pages for Docker and Kubernetes need those; deploy/kind/try is their test."""
+    is_local = page.parent == DOCS and not page.name.startswith(("kubernetes", "containers"))
+    return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
+
+
+def script_of(page):
+    chosen = [block for block in blocks(page) if block.directive or block.language == "sh"]
+    return "\n".join(f"{block.directive or 'eval'} {shlex.quote(block.code)}" for block in chosen)
+
+
+def run(script, folder):
+    """Runs a script in this home folder, and ends all processes that it has started."""
+    environment = ENVIRONMENT | {
+        "HOME": str(folder),
+        "PATH": f"{Path(OMMA).parent}:{os.environ['PATH']}",
+        "OMMA_CACHE": str(folder.parent / "cache"),
+    }
+    command = ["bash", "-c", f'source "$0"\n{script}', Path(__file__).with_name("directives.sh")]
+    with subprocess.Popen(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, start_new_session=True) as shell:
+        try:
+            assert shell.wait(timeout=1800 if REAL_MODELS else 300) == 0, "a command has failed: see the output"
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGKILL)
+
+
+@pytest.fixture(scope="session")
+def homes(tmp_path_factory):
+    """The parent of all home folders. They share a cache, which has the developer's ONNX Runtime and gets each model once."""
+    parent = tmp_path_factory.mktemp("manual")
+    runtime = Path(subprocess.check_output([OMMA, "runtime-library"], text=True).strip()).parent
+    (parent / "cache").mkdir()
+    (parent / "cache" / runtime.name).symlink_to(runtime)
+    yield parent
+    shutil.rmtree(parent)
+
+
+@pytest.mark.parametrize("page", list(filter(runs, chapters())), ids=lambda page: page.stem)
+def test_the_commands_succeed(page, homes):
+    folder, network = homes / page.stem, Network()
+    home.create(folder, network.http)
+    if not REAL_MODELS:
+        home.add_tiny_models(folder)
+    if page.stem == "learning":
+        # Learning needs 40 images, which would slow the other pages down.
+        home.add_products(folder, range(10, 26))
+    if page.stem == "first-steps":
+        run(network.adapt(script_of(page)), folder)
+        return
+    before = "omma index ~/Pictures --attributes labels.csv\n"
+    if page.stem == "cluster" and REAL_MODELS:
+        # The reader brings this model along from the first steps.
+        before += "omma collection add-model photos siglip2\n"
+    with server(folder / "omma-data", network.grpc, network.shard, network.http):
+        run(network.adapt(before + script_of(page)), folder)

@@ -1,0 +1,65 @@
+"""Compares the text with the program and the repository. This also covers commands that no test can run."""
+
+import json
+import re
+
+import plots
+import pytest
+from pages import BLOCK, DOCS, ROOT, SUMMARY, blocks, chapters
+from program import help_of, subcommands
+
+FLAG = re.compile(r"(?<![\w-])--?[a-z][\w-]*")
+# `omma` where a command begins, and its arguments. Elsewhere the word may be the name of a Helm release.
+OMMA = re.compile(r"(?:^|[(|;&]|bin/|release/| -- )\s*(?:\w+=\S+ )*(?:omma|cargo run -p omma-cli --) ([^|;&)]*)")
+each_page = pytest.mark.parametrize("page", [ROOT / "README.md", *chapters()], ids=lambda page: str(page.relative_to(ROOT)))
+
+
+def code_lines(page):
+    """The lines of all `sh` blocks and the code within sentences, without quoted texts and comments."""
+    lines = [line for block in blocks(page) if block.language == "sh" for line in block.code.replace("\\\n", "").splitlines()]
+    lines += [" ".join(span.split()) for span in re.findall(r"`([^`]+)`", BLOCK.sub("", page.read_text()))]
+    return [re.sub(r""""[^"]*"|'[^']*'| #.*""", "", line) for line in lines]
+
+
+def unknown_flags(arguments):
+    """Raises an error if the command itself is unknown."""
+    command, words = [], arguments.split()
+    while words and subcommands(*command) and re.fullmatch(r"[a-z][a-z-]*", words[0]):
+        command.append(words.pop(0))
+    known = FLAG.findall(" ".join(re.findall(r"^ {2,6}((?:-\w, )?-[\w-]+)", help_of(*command), re.MULTILINE)))
+    # A word such as -taken is a value.
+    return [flag for flag in FLAG.findall(arguments) if flag not in known and (flag.startswith("--") or len(flag) == 2)]
+
+
+@each_page
+def test_omma_has_the_commands_and_flags(page):
+    for line in code_lines(page):
+        for arguments in OMMA.findall(line):
+            assert not unknown_flags(arguments), line
+
+
+@each_page
+def test_the_chart_has_the_values(page):
+    values = json.loads((ROOT / "helm/values.schema.json").read_text())
+    for key in re.findall(r"--set(?:-\w+)? ([\w.]+)", "\n".join(code_lines(page))):
+        schema = values
+        for name in key.split("."):
+            if schema.get("additionalProperties") is False:
+                assert name in schema["properties"], key
+            schema = schema.get("properties", {}).get(name, {})
+
+
+@each_page
+def test_the_repository_has_the_files(page):
+    folders = r"\.ci|cli|client|common|coordinator|deploy|docs|helm|integration-tests|proto|scripts|shard"
+    paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_./-]+", "\n".join(code_lines(page)))
+    assert not [path for path in paths if not (ROOT / path).exists()]
+
+
+def test_every_page_is_in_the_summary():
+    assert not set(DOCS.glob("*.md")) - {SUMMARY, *chapters()}
+
+
+@pytest.mark.parametrize("plot", plots.PLOTS, ids=lambda plot: plot.name)
+def test_the_plot_shows_its_table(plot):
+    assert plot.read_text() == plots.bars(plot), "run scripts/manual/plots.py"
