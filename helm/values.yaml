@@ -1,9 +1,15 @@
 # Values of Omma's chart. scripts/values-schema generates values.schema.json from this file: the comment above a key is its
-# description, and `@schema` precedes its constraints.
+# description, and `@schema` precedes its constraints. docs/kubernetes.md explains how to use them.
 
 # Name of all objects; derived from the release's name if empty.
 # @schema {maxLength: 40, pattern: "^([a-z]([-a-z0-9]*[a-z0-9])?)?$"}
 fullnameOverride: ""
+# Labels of all objects and pods.
+commonLabels: {}
+# Security context of all pods. On OpenShift the chart leaves out the user and the groups, which OpenShift assigns.
+podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
+# Annotations of the servers' ServiceAccount. Backups have an account of their own.
+serviceAccountAnnotations: {}
 
 # Images, one for each kind of process, all with the same tag.
 image:
@@ -24,7 +30,7 @@ image:
   shard: omma-shard
   # Name of the shard node's image with CUDA, used with shard.gpu.enabled.
   shardCuda: omma-shard-cuda
-  # Name of the command line's image, for hooks and tests.
+  # Name of the command line's image.
   cli: omma-cli
 
 # Settings that are fixed when the cluster is formed. Later changes have no effect on an existing cluster.
@@ -68,24 +74,30 @@ coordinator:
     port: 7700
     # Annotations of the service, such as those of load balancers.
     annotations: {}
-  # Resources of a pod.
+  # Resources of a pod. There is no CPU limit, because throttling costs latency.
   resources:
-    # Requested resources.
     requests: {cpu: 500m, memory: 256Mi}
-    # Limits. There is no CPU limit, because throttling costs latency.
     limits: {memory: 1Gi}
   # Additional flags of omma-coordinator, such as --max-requests=2048.
   # @schema {items: {type: string}}
   extraArgs: []
   # Additional environment variables, as in a pod.
-  # @schema {items: {type: object}}
   extraEnv: []
+  # Additional volumes of the pods.
+  extraVolumes: []
+  # Additional mounts of Omma's container.
+  extraVolumeMounts: []
+  # Additional containers of the pods.
+  sidecars: []
+  # Priority class of the pods.
+  priorityClassName: ""
+  # Labels of the pods.
+  podLabels: {}
   # Annotations of the pods.
   podAnnotations: {}
   # Labels of nodes that the pods may run on.
   nodeSelector: {}
   # Taints that the pods tolerate.
-  # @schema {items: {type: object}}
   tolerations: []
   # Replaces the default affinity: different nodes if possible.
   affinity: {}
@@ -103,6 +115,36 @@ coordinator:
   # @schema {minimum: 20}
   terminationGracePeriodSeconds: 30
 
+# The web page and the REST API, with the certificate and the keys of the gRPC API.
+http:
+  # Opens their port.
+  enabled: true
+  # Their port of the coordinators' service.
+  # @schema {minimum: 1, maximum: 65535}
+  port: 8080
+  # Host names of the Ingress, the route or your own proxy. The port also answers to the service's names and tls.extraNames.
+  # @schema {items: {type: string, pattern: "^[a-z0-9.-]+$"}}
+  hosts: []
+  # Other web sites whose pages may use the REST API, such as https://shop.example.com.
+  # @schema {items: {type: string}}
+  origins: []
+  # Ingress for the hosts.
+  ingress:
+    # Creates the Ingress.
+    enabled: false
+    # Ingress class; the cluster's default if empty.
+    className: ""
+    # Annotations of the Ingress. Its controller must connect to the port with TLS.
+    annotations: {}
+    # Secret with the certificate for the hosts; the controller's default if empty.
+    tlsSecret: ""
+  # HTTPRoute for the hosts, with a BackendTLSPolicy. Needs the Gateway API 1.4 or later.
+  route:
+    # Gateways of the route, such as [{name: public, sectionName: https}]; no route if empty.
+    parentRefs: []
+    # ConfigMap with the ca.crt of the public certificate, for gateways that cannot read it from the certificate's secret.
+    caConfigMap: ""
+
 # The shard nodes, which store the data and encode pictures.
 shard:
   # Number of pods. Before you reduce it, see scaleDown.
@@ -118,9 +160,7 @@ shard:
   # Resources of a pod. Half of the memory limit is for the index, which needs about 400 bytes per image once it is large.
   # The other half is for pictures, caches and the process; --memory-limit-mib in extraArgs changes that.
   resources:
-    # Requested resources.
     requests: {cpu: "1", memory: 2Gi}
-    # Limits.
     limits: {memory: 4Gi}
   # Size of each of the two caches in MiB: of the store, and of the embeddings that searches read. 0: 1/32 of the memory
   # limit.
@@ -128,7 +168,7 @@ shard:
   cacheMib: 0
   # Disks.
   persistence:
-    # Size of each disk. To enlarge it later, follow docs/deployment.md.
+    # Size of each disk. To enlarge it later, follow docs/kubernetes-upgrades.md.
     # @schema {pattern: "^[1-9][0-9]*(Mi|Gi|Ti)$"}
     size: 20Gi
     # Storage class; the cluster's default if empty. Use fast local or network SSDs: every write waits for fsync.
@@ -139,13 +179,6 @@ shard:
     # What happens to the disks of removed pods. Delete loses data if pods are removed without draining.
     # @schema {enum: [Retain, Delete]}
     whenScaled: Retain
-  # Another model than the built-in one: a folder from `omma model get siglip2 --to FOLDER`. It is the default of new collections
-  # for good; `omma collection add-model` adds others.
-  model:
-    # Volume with the model, such as {persistentVolumeClaim: {claimName: models, readOnly: true}}.
-    volume: {}
-    # Folder of the model within the volume.
-    folder: ""
   # Runs the encoder on GPUs, with the CUDA image.
   gpu:
     # Turns GPUs on.
@@ -158,20 +191,27 @@ shard:
     # Runtime class, such as nvidia; the default class if empty.
     runtimeClassName: ""
     # Taints of GPU nodes that the pods tolerate.
-    # @schema {items: {type: object}}
     tolerations: [{key: nvidia.com/gpu, operator: Exists, effect: NoSchedule}]
   # Additional flags of omma-shard, such as --max-unindexed=200000.
   # @schema {items: {type: string}}
   extraArgs: []
   # Additional environment variables, as in a pod.
-  # @schema {items: {type: object}}
   extraEnv: []
+  # Additional volumes of the pods.
+  extraVolumes: []
+  # Additional mounts of Omma's container.
+  extraVolumeMounts: []
+  # Additional containers of the pods.
+  sidecars: []
+  # Priority class of the pods.
+  priorityClassName: ""
+  # Labels of the pods.
+  podLabels: {}
   # Annotations of the pods.
   podAnnotations: {}
   # Labels of nodes that the pods may run on.
   nodeSelector: {}
   # Taints that the pods tolerate.
-  # @schema {items: {type: object}}
   tolerations: []
   # Replaces the default affinity: different nodes if possible.
   affinity: {}
@@ -195,6 +235,62 @@ shard:
   # Seconds for the whole shutdown: the wait above, handing over leaderships, running requests, and the last flush.
   # @schema {minimum: 20}
   terminationGracePeriodSeconds: 60
+
+# Models, each by a name that `omma model list` shows, such as siglip2, or as /models/FOLDER of the volume below.
+models:
+  # Model of new collections; the built-in one if empty. It cannot change after the first install.
+  default: ""
+  # More models, which a job hands to the cluster after each install and upgrade. These may also be repositories, OWNER/NAME.
+  # @schema {items: {type: string, pattern: "^[^/]|^/models/."}, uniqueItems: true}
+  extra: []
+  # URL of a mirror of the model hub; the hub itself if empty.
+  # @schema {pattern: "^(https://.+)?$"}
+  hub: ""
+  # Volume that pods mount as /models, such as {persistentVolumeClaim: {claimName: models, readOnly: true}}.
+  volume: {}
+  # Memory of models in MiB, by their entry above. The chart knows that of the recommended ones on machines of up to 8 cores.
+  # @schema {additionalProperties: {type: integer, minimum: 0}}
+  memoryMib: {}
+
+# Backups of all collections on a schedule, to a bucket or to a volume.
+backup:
+  # Schedule in cron's format and in UTC, such as "0 3 * * *"; no backups if empty.
+  schedule: ""
+  # Number of finished backups to keep.
+  # @schema {minimum: 1}
+  keep: 7
+  # Bucket for the backups, as s3://BUCKET/PREFIX.
+  # @schema {pattern: "^(s3://.+)?$"}
+  bucket: ""
+  # URL of the object store; Amazon's if empty.
+  # @schema {pattern: "^(https?://.+)?$"}
+  endpoint: ""
+  # Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
+  existingSecret: ""
+  # Annotations of the ServiceAccount of backups and the toolbox, such as a role with access to the bucket.
+  serviceAccountAnnotations: {}
+  # PersistentVolumeClaim for the backups, in place of a bucket. Pods mount it as /backups.
+  existingClaim: ""
+  # Hours without a finished backup after which the alert OmmaBackupTooOld fires. A backup that runs so long is stopped.
+  # @schema {minimum: 1}
+  maxAgeHours: 26
+
+# The pods with the command line: hooks, tests, backups and the toolbox.
+cli:
+  # Runs the toolbox: a pod with the admin key and access to the backups, for `kubectl exec`.
+  toolbox: false
+  # Resources of a pod. A backup takes 15 MiB for each shard group.
+  resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 1Gi}}
+  # Additional environment variables, such as https_proxy. Downloads of models get them, too.
+  extraEnv: []
+  # Annotations of the pods.
+  podAnnotations: {}
+  # Labels of nodes that the pods may run on.
+  nodeSelector: {}
+  # Taints that the pods tolerate.
+  tolerations: []
+  # ConfigMap with a ca.crt: the authorities to trust for the hub and the object store; the public ones if empty.
+  caConfigMap: ""
 
 # Spreads pods over zones if possible.
 zoneSpread:
@@ -232,34 +328,37 @@ tls:
     # @schema {enum: [Issuer, ClusterIssuer]}
     kind: Issuer
 
-# API keys.
+# API keys and tokens.
 auth:
   # Turns authentication on. Without it, anyone who reaches the public port has all permissions.
   enabled: true
   # Secret with the file of API keys under `keys`, and a key for the chart's hooks and tests under `admin`. If empty, a hook
   # generates it, and upgrades keep it.
   existingSecret: ""
+  # Tokens (JWT) of an identity provider, in addition to the keys.
+  jwt:
+    # The tokens' claim iss; no tokens are accepted if empty.
+    issuer: ""
+    # The tokens' claim aud.
+    audience: ""
+    # ConfigMap with the issuer's public keys under jwks.json. Coordinators follow its changes.
+    jwksConfigMap: ""
 
-# NetworkPolicies. They close the shard nodes' port to all but this release's pods. Needs a network plugin that enforces
-# them.
+# NetworkPolicies close the shard nodes' port to all but this release's pods, if the network plugin enforces them.
 networkPolicy:
   # Creates the NetworkPolicies.
   enabled: true
-  # Clients that may use the API, as peers of a NetworkPolicy; everybody if empty.
-  # @schema {items: {type: object}}
+  # Clients that may use the APIs and the page, as peers of a NetworkPolicy; everybody if empty.
   clients: []
   # Pods that may read metrics; all pods of the Kubernetes cluster by default, none if empty.
-  # @schema {items: {type: object}}
   metrics: [{namespaceSelector: {}}]
-  # More destinations that pods may connect to, as egress rules. DNS, the other pods and the port of the OTLP endpoint are
-  # open already; for the hook that creates secrets, also the ports 443 and 6443.
-  # @schema {items: {type: object}}
+  # More destinations that all pods may connect to, as egress rules. docs/kubernetes.md lists those that are open already.
   extraEgress: []
 
 # Logs and traces.
 telemetry:
-  # What to log, such as info or omma_shard=debug,info.
-  log: info
+  # What to log, such as warn,omma_shard=debug. If empty: Omma's own messages, and only the problems of its libraries.
+  log: ""
   # Log as JSON, one object per line.
   logJson: true
   # OTLP/gRPC endpoint for traces, such as http://collector.monitoring:4317; none if empty.

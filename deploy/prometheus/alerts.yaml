@@ -220,7 +220,7 @@ groups:
             new images are refused. Below half of the limit it writes no checkpoints, and below a quarter it stops all writes
             and waits.
           runbook: >-
-            Enlarge the disk (in Kubernetes see "Larger disks" in docs/deployment.md), delete images, or add shard nodes to
+            Enlarge the disk (in Kubernetes see "Larger disks" in docs/kubernetes-upgrades.md), delete images, or add shard nodes to
             move replicas to.
 
       - alert: OmmaMemoryFull

@@ -32,9 +32,9 @@ class Refused(Exception):
 
 
 @functools.cache
-def render_text(values: str, *flags: str, chart: pathlib.Path = CHART, release: str = "omma") -> str:
+def render_text(values: str, *flags: str, chart: pathlib.Path = CHART, release: str = "omma", helm: str = "") -> str:
     """Helm's output for `values`, which are JSON. Skips the test if there is no helm."""
-    helm = os.environ.get("HELM") or shutil.which("helm")
+    helm = helm or os.environ.get("HELM") or shutil.which("helm")
     if not helm:
         pytest.skip("helm is not there")
     command = [helm, "template", release, str(chart), "--namespace", "search"]
@@ -50,8 +50,9 @@ def render(values: dict | None = None, *flags: str, **more) -> list[dict]:
     return parse(render_text(json.dumps(values or {}), *flags, **more))
 
 
+@functools.cache
 def parse(text: str) -> list[dict]:
-    """The objects in helm's output."""
+    """The objects in helm's output. Tests share them, and must not change them."""
     return [document for document in yaml.load_all(text, Loader) if document]
 
 
@@ -66,7 +67,20 @@ def pod_of(thing: dict) -> dict | None:
     """The pod template of an object, as {metadata, spec}; None if it has none."""
     if thing["kind"] == "Pod":
         return thing
+    if thing["kind"] == "CronJob":
+        return thing["spec"]["jobTemplate"]["spec"]["template"]
     return thing.get("spec", {}).get("template") if thing["kind"] in ("Deployment", "StatefulSet", "Job") else None
+
+
+def env_of(thing: dict, containers: str = "containers") -> dict:
+    """The environment of an object's first container."""
+    return {e["name"]: e.get("value", e.get("valueFrom")) for e in pod_of(thing)["spec"][containers][0]["env"]}
+
+
+def egress_ports(objects: list[dict], policy: str) -> set[int]:
+    """The ports other than that of DNS which a NetworkPolicy opens to every destination."""
+    rules = one(objects, "NetworkPolicy", policy)["spec"]["egress"]
+    return {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]} - {53}
 
 
 def is_hook(thing: dict) -> bool:
@@ -83,6 +97,47 @@ MONITORED = {
     "monitoring": {name: {"enabled": True} for name in ("serviceMonitor", "prometheusRule", "dashboards")},
     "telemetry": {"otlpEndpoint": "http://collector.monitoring:4317", "logJson": False},
 }
+EXPOSED = {
+    "http": {
+        "port": 8443,
+        "hosts": ["omma.example.com"],
+        "origins": ["https://shop.example.com"],
+        "ingress": {"enabled": True, "className": "traefik", "annotations": {"a": "b"}, "tlsSecret": "example"},
+        "route": {"parentRefs": [{"name": "public"}]},
+    },
+    "auth": {"jwt": {"issuer": "https://id.example.com", "audience": "omma", "jwksConfigMap": "theirs"}},
+}
+# Models from a mirror, and backups to a bucket.
+CONNECTED = {
+    "models": {"default": "siglip2", "extra": ["dinov2-small", "facebook/dinov2-base"], "hub": "https://mirror:8443/hub"},
+    "backup": {
+        "schedule": "0 3 * * *",
+        "bucket": "s3://backups/omma",
+        "endpoint": "https://store:9000",
+        "existingSecret": "store",
+        "serviceAccountAnnotations": {"role": "backups"},
+    },
+    "cli": {"toolbox": True, "caConfigMap": "theirs"},
+}
+# Models and backups on volumes.
+OFFLINE = {
+    "models": {"default": "/models/clip", "extra": ["/models/dino"], "volume": {"persistentVolumeClaim": {"claimName": "models"}}},
+    "backup": {"schedule": "@daily", "keep": 3, "existingClaim": "backups"},
+    "cli": {"toolbox": True},
+}
+ANY_POD = {
+    "extraEnv": [{"name": "A", "value": "b"}],
+    "nodeSelector": {"a": "b"},
+    "tolerations": [{"operator": "Exists"}],
+    "podAnnotations": {"a": "b"},
+}
+SERVER = ANY_POD | {
+    "affinity": {"nodeAffinity": {}},
+    "podLabels": {"tier": "server"},
+    "priorityClassName": "high",
+    "extraVolumes": [{"name": "extra", "configMap": {"name": "theirs"}}],
+    "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}],
+}
 # Sets of values that together cover every switch.
 MATRIX = {
     "default": {},
@@ -92,6 +147,7 @@ MATRIX = {
     "cert-manager, own issuer": {"tls": {"source": "certManager", "certManager": {"issuer": "x", "kind": "ClusterIssuer"}}},
     "gpu": GPU,
     "monitored": MONITORED,
+    "exposed and connected": EXPOSED | CONNECTED,
     "five replicas": {"cluster": {"replication": 5, "groups": 10}, "shard": {"replicas": 5}},
     "one of each": {
         "cluster": {"replication": 1, "groups": 1},
@@ -100,33 +156,23 @@ MATRIX = {
     },
     "autoscaled": {"coordinator": {"autoscaling": {"enabled": True}, "service": {"type": "LoadBalancer", "port": 443}}},
     "no extras": {
+        "http": {"enabled": False},
         "networkPolicy": {"enabled": False},
         "zoneSpread": {"enabled": False},
         "coordinator": {"podDisruptionBudget": {"enabled": False}},
         "shard": {"podDisruptionBudget": {"enabled": False}, "scaleDown": "unsafe"},
     },
-    "everything else": {
+    "everything else": OFFLINE | {
+        "commonLabels": {"team": "shop"},
+        "serviceAccountAnnotations": {"a": "b"},
         "fullnameOverride": "eyes",
         "bindAddress": "[::]",
         "image": {"registry": "registry.example.com/team/", "tag": "1.2.3", "pullSecrets": ["pull"]},
-        "coordinator": {
-            "extraArgs": ["--max-requests=9"],
-            "extraEnv": [{"name": "A", "value": "b"}],
-            "nodeSelector": {"a": "b"},
-            "tolerations": [{"operator": "Exists"}],
-            "affinity": {"nodeAffinity": {}},
-            "podAnnotations": {"a": "b"},
-            "service": {"annotations": {"a": "b"}},
-        },
-        "shard": {
+        "cli": OFFLINE["cli"] | ANY_POD,
+        "coordinator": SERVER | {"extraArgs": ["--max-requests=9"], "service": {"annotations": {"a": "b"}}},
+        "shard": SERVER | {
             "extraArgs": ["--max-unindexed=9"],
-            "extraEnv": [{"name": "A", "value": "b"}],
-            "nodeSelector": {"a": "b"},
-            "tolerations": [{"operator": "Exists"}],
-            "affinity": {"nodeAffinity": {}},
-            "podAnnotations": {"a": "b"},
             "persistence": {"storageClass": "fast", "whenDeleted": "Delete", "whenScaled": "Delete"},
-            "model": {"volume": {"persistentVolumeClaim": {"claimName": "clip"}}, "folder": "clip"},
         },
         "networkPolicy": {
             "clients": [{"namespaceSelector": {"matchLabels": {"team": "shop"}}}],

@@ -246,7 +246,7 @@ def serving(world: Kubernetes, folder: pathlib.Path) -> Iterator[str]:
     """Serves the API; returns the path of a new kubeconfig in `folder`."""
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), type("Serving", (Handler,), {"world": world}))
     server.daemon_threads = True
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()
     config = {
         "apiVersion": "v1",
         "kind": "Config",

@@ -7,9 +7,10 @@ import subprocess
 
 import pytest
 import yaml
-from conftest import MONITORED, ROOT, one, render
+from conftest import MONITORED, OFFLINE, ROOT, one, render
 
 PROMETHEUS = ROOT / "deploy" / "prometheus"
+PROMTOOL = shutil.which("promtool")
 # Labels that distinguish the clusters in one Prometheus.
 APART = ["cluster", "namespace", "service", "job"]
 
@@ -50,7 +51,8 @@ def test_one_scrape_per_minute_is_enough_for_rates():
 
 
 def test_every_alert_has_a_runbook():
-    for rule in [*static(), *of_the_release(MONITORED)]:
+    groups = one(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
+    for rule in (rule for group in groups for rule in group["rules"]):
         assert rule["labels"]["severity"] in ("critical", "warning"), rule["alert"]
         assert {"summary", "description", "runbook"} == rule["annotations"].keys(), rule["alert"]
 
@@ -113,13 +115,40 @@ tests:
 """
 
 
-@pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not there")
+@pytest.mark.skipif(not PROMTOOL, reason="promtool is not there")
 def test_promtool_accepts_the_rules(tmp_path):
     groups = one(render(MONITORED), "PrometheusRule", "omma")["spec"]["groups"]
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
     (tmp_path / "test.yaml").write_text(TEST_OF_THE_RELEASE)
     for folder, file in ((PROMETHEUS, "alerts.test.yaml"), (tmp_path, "test.yaml")):
-        done = subprocess.run(["promtool", "test", "rules", file], cwd=folder, capture_output=True, text=True)
+        done = subprocess.run([PROMTOOL, "test", "rules", file], cwd=folder, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
-    done = subprocess.run(["promtool", "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    done = subprocess.run([PROMTOOL, "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.skipif(not PROMTOOL, reason="promtool is not there")
+@pytest.mark.parametrize(
+    ("hours", "fires"),
+    [
+        ({"created": 0, "status_last_successful_time": 5}, False),
+        ({"created": 0, "status_last_successful_time": 3}, True),
+        ({"created": 5}, False),
+        ({"created": 3}, True),
+        ({}, True),
+    ],
+)
+def test_a_backup_is_too_old_after_26_hours(tmp_path, hours, fires):
+    """`hours` has the times in the CronJob's metrics. It is hour 30."""
+    groups = one(render(MONITORED | OFFLINE), "PrometheusRule", "omma")["spec"]["groups"]
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": [g for g in groups if g["name"] == "omma-backup"]}))
+    times = [(name, "search", hour) for name, hour in hours.items()] + [("status_last_successful_time", "other", 29)]
+    series = [
+        {"series": f'kube_cronjob_{name}{{namespace="{space}",cronjob="omma-backup"}}', "values": f"{hour * 3600}x360"}
+        for name, space, hour in times
+    ]
+    firing = {"expr": 'count(ALERTS{alertstate="firing"})', "eval_time": "30h", "exp_samples": [{"labels": "{}", "value": 1}] * fires}
+    test = {"interval": "5m", "input_series": series, "promql_expr_test": [firing]}
+    (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "evaluation_interval": "5m", "tests": [test]}))
+    done = subprocess.run([PROMTOOL, "test", "rules", "test.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -6,12 +6,8 @@ import shutil
 
 import pytest
 import yaml
-from conftest import CHART, EXISTING, GPU, MATRIX, MONITORED, PLAIN, Refused, one, parse, pod_of, render, render_text
+from conftest import CHART, EXISTING, GPU, MATRIX, MONITORED, PLAIN, Refused, env_of, one, parse, pod_of, render, render_text
 from fake_kubernetes import kubernetes
-
-
-def env_of(thing: dict) -> dict:
-    return {e["name"]: e.get("value", e.get("valueFrom")) for e in pod_of(thing)["spec"]["containers"][0]["env"]}
 
 
 def shard(values=None, *flags) -> dict:
@@ -293,7 +289,15 @@ def test_traces_have_an_endpoint_and_an_open_port():
         ({"auth": {"enabled": True}, "tls": {"enabled": False}}, "plain text"),
         ({"tls": {"source": "existing", "existing": {"public": "a", "shard": "b"}}}, "tls.existing.coordinator"),
         ({"coordinator": {"autoscaling": {"enabled": True, "minReplicas": 5, "maxReplicas": 2}}}, "above maxReplicas"),
-        ({"shard": {"model": {"folder": "clip"}}}, "needs both"),
+        ({"models": {"default": "/models/clip"}}, "needs models.volume"),
+        ({"models": {"extra": ["siglip"]}}, "does not know the model siglip."),
+        ({"models": {"default": "facebook/dinov2-base"}}, "does not know the model"),
+        ({"models": {"hub": "http://mirror"}}, "hub"),
+        ({"backup": {"schedule": "@daily"}}, "need one place"),
+        ({"backup": {"bucket": "s3://a", "existingClaim": "b"}}, "need one place"),
+        ({"http": {"ingress": {"enabled": True}}}, "http.hosts"),
+        ({"http": {"port": 7700}}, "must differ"),
+        ({"auth": {"jwt": {"issuer": "a", "audience": "b"}}}, "jwksConfigMap"),
         ({"coordinator": {"podDisruptionBudget": {"maxUnavailable": 2}}}, "lets all 2 coordinators be unavailable"),
         ({"coordinator": {"replicas": 9, "autoscaling": {"enabled": True}, "podDisruptionBudget": {"maxUnavailable": 5}}}, "lets all 2"),
         ({"cluster": {"replication": 1}, "shard": {"podDisruptionBudget": {"maxUnavailable": 3}}}, "lets all 3 shard nodes be unavailable"),
@@ -339,7 +343,7 @@ def test_notes_have_the_next_commands(tmp_path):
     text = notes(tmp_path)
     for line in (
         "helm test omma --namespace search",
-        "port-forward service/omma 7700:7700",
+        "port-forward service/omma 7700:7700 8080:8080",
         "get secret omma-tls-public",
         "get secret omma-api-keys",
         "omma index ~/Pictures --collection photos",

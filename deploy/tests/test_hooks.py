@@ -5,12 +5,10 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import time
 
 import pytest
-import yaml
-from conftest import CHART, ROOT, is_hook, one, pod_of, render, render_text
+from conftest import CHART, ROOT, is_hook, one, pod_of, render
 
 pytestmark = pytest.mark.skipif(
     not (shutil.which("jq") and shutil.which("openssl")), reason="jq or openssl is not there"
@@ -40,8 +38,8 @@ print(status, end="")
 
 
 OMMA = r"""#!/bin/sh
-[ "$*" = "--json keys new admin --roles read,write,admin --collections *" ] || exit 2
-echo '{"key": "omma_admin_secret", "line": "admin sha256:abc read,write,admin *"}'
+[ "$*" = "--json keys new $4 --roles $6 --collections *" ] || exit 2
+printf '{"key": "omma_%s_secret", "line": "%s sha256:abc %s *"}' "$4" "$4" "$6"
 """
 
 
@@ -109,9 +107,13 @@ def test_generated_certificates_have_names_and_kinds(hook, tmp_path):
         assert files["tls.key"].startswith("-----BEGIN PRIVATE KEY-----"), "PKCS#8"
 
 
-def test_the_secret_has_the_key_file_and_an_admin_key(hook):
+def test_the_secret_has_the_key_file_and_the_keys(hook):
     assert hook.run().returncode == 0
-    assert hook.files("omma-api-keys") == {"keys": "admin sha256:abc read,write,admin *\n", "admin": "omma_admin_secret"}
+    assert hook.files("omma-api-keys") == {
+        "keys": "admin sha256:abc read,write,admin *\nreader sha256:abc read *\n",
+        "admin": "omma_admin_secret",
+        "reader": "omma_reader_secret",
+    }
 
 
 def test_existing_secrets_are_kept(hook):
@@ -139,7 +141,7 @@ def test_new_names_need_a_deleted_secret(hook, tmp_path):
         assert later.run().returncode == 0
         return openssl("x509", "-noout", "-ext", "subjectAltName", text=later.files("omma-tls-public")["tls.crt"])
 
-    assert "search.example.com" in names(), "an existing certificate is kept, as docs/deployment.md says"
+    assert "search.example.com" in names(), "an existing certificate is kept, as values.yaml says"
     (later.secrets / "omma-tls-public").unlink()
     assert "pictures.example.com" in names() and "search.example.com" not in names()
 
@@ -251,20 +253,6 @@ def test_an_invalid_note_is_refused(tmp_path):
     for note in ("", "three", "-1"):
         done, undrained = scale(tmp_path, [node(3, "drained")], "undrain", range(3, 5), note=note)
         assert done.returncode != 0 and undrained == [] and "not an ordinal" in done.stderr, note
-
-
-def test_the_client_pod_keeps_running():
-    text = render_text("{}", "--show-only", "templates/tests/find.yaml")
-    command = [sys.executable, ROOT / "deploy" / "kind" / "client_pod.py", "omma-try"]
-    done = subprocess.run(command, input=text, capture_output=True, text=True, check=True)
-    pod, original = yaml.safe_load(done.stdout), one(render(), "Pod", "omma-test")
-    assert pod["metadata"]["name"] == "omma-try" and "annotations" not in pod["metadata"]
-    [container] = pod["spec"]["containers"]
-    assert container["command"] == ["sleep", "infinity"]
-    assert "activeDeadlineSeconds" not in pod["spec"]
-    assert container["env"] == original["spec"]["containers"][0]["env"]
-    volumes = {v["name"] for v in pod["spec"]["volumes"]}
-    assert volumes == {"tls-public", "tmp"} == {m["name"] for m in container["volumeMounts"]}
 
 
 def test_helm_shows_the_output_of_failed_hooks():

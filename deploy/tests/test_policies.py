@@ -10,7 +10,11 @@ def pods(objects):
 
 
 def servers(objects):
-    return [o for o in objects if o["kind"] in ("Deployment", "StatefulSet")]
+    return [o for o in objects if pod_of(o) and "omma.io/metrics" in pod_of(o)["metadata"]["labels"]]
+
+
+def containers(pod):
+    return pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
 
 
 def test_pods_run_without_rights(objects):
@@ -21,7 +25,7 @@ def test_pods_run_without_rights(objects):
         assert security["seccompProfile"] == {"type": "RuntimeDefault"}, name
         assert not any(spec.get(k) for k in ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace")), name
         assert spec["enableServiceLinks"] is False, name
-        for container in spec["containers"] + spec.get("initContainers", []):
+        for container in containers(pod):
             security = container["securityContext"]
             assert security["readOnlyRootFilesystem"] is True, name
             assert security["allowPrivilegeEscalation"] is False, name
@@ -45,14 +49,14 @@ def test_only_the_hook_that_creates_secrets_may_use_the_kubernetes_api(objects):
 
 def test_images_have_a_version(objects):
     for name, pod in pods(objects):
-        for container in pod["spec"]["containers"]:
+        for container in containers(pod):
             tag = re.fullmatch(r"(?:[^:]+/)?omma-[a-z-]+:([\w.-]+)", container["image"])
             assert tag and tag.group(1) not in ("latest", "main", "master"), f"{name}: {container['image']}"
 
 
 def test_every_container_has_resources(objects):
     for name, pod in pods(objects):
-        for container in pod["spec"]["containers"]:
+        for container in containers(pod):
             resources = container["resources"]
             assert resources["requests"]["cpu"] and resources["requests"]["memory"], name
             assert resources["limits"]["memory"], name
@@ -96,17 +100,17 @@ def test_selectors_find_their_pods(objects):
 
 def test_referenced_objects_exist(objects):
     """Always ConfigMaps. Secrets, unless hooks, cert-manager or the user create them."""
-    configs = {o["metadata"]["name"] for o in objects if o["kind"] == "ConfigMap"}
+    configs = {o["metadata"]["name"] for o in objects if o["kind"] == "ConfigMap"} | {"theirs"}
     accounts = {o["metadata"]["name"] for o in objects if o["kind"] == "ServiceAccount"} | {None}
     for name, pod in pods(objects):
         spec = pod["spec"]
         used = {v["configMap"]["name"] for v in spec.get("volumes", []) if "configMap" in v}
-        for container in spec["containers"]:
+        for container in containers(pod):
             keys = (e.get("valueFrom", {}).get("configMapKeyRef") for e in container.get("env", []))
             used |= {key["name"] for key in keys if key}
-            mounted = {m["name"] for m in container.get("volumeMounts", [])}
-            claims = {"data"} if name.endswith("-shard") else set()
-            assert mounted == {v["name"] for v in spec.get("volumes", [])} | claims, name
+        mounted = {m["name"] for container in containers(pod) for m in container["volumeMounts"]}
+        claims = {"data"} if name.endswith("-shard") else set()
+        assert mounted == {v["name"] for v in spec.get("volumes", [])} | claims, name
         assert used <= configs, name
         assert spec.get("serviceAccountName") in accounts, name
 
@@ -130,7 +134,7 @@ def in_force(policy: dict, pod_owner: dict) -> bool:
 
 def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
     policies = [o for o in objects if o["kind"] == "NetworkPolicy"]
-    needs = {"coordinator": 7701, "shard": 7701, "cli": 7700, "credentials": 6443}
+    needs = {"coordinator": 7701, "shard": 7701, "credentials": 6443} | dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
     for owner in (o for o in objects if pod_of(o) and policies):
         labels = pod_of(owner)["metadata"]["labels"]
         mine = [p for p in policies if p["spec"]["podSelector"]["matchLabels"].items() <= labels.items() and in_force(p, owner)]
@@ -148,9 +152,9 @@ def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
                     assert any(s.items() <= labels.items() for s in selectors), owner["metadata"]["name"]
 
 
-def test_nobody_reaches_hooks(objects):
+def test_only_servers_can_be_reached(objects):
     for policy in (o for o in objects if o["kind"] == "NetworkPolicy"):
-        if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] in ("cli", "credentials"):
+        if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] not in ("coordinator", "shard"):
             assert "ingress" not in policy["spec"], policy["metadata"]["name"]
 
 

@@ -5,11 +5,16 @@ import json
 
 import kubernetes_validate
 import pytest
+from conftest import one, render
 
 # What the oldest and the newest know, those between them know, too.
 VERSIONS = ["1.28", "1.37"]
 # Kinds that those schemas do not have.
-FOREIGN = {"monitoring.coreos.com/v1": {"ServiceMonitor", "PrometheusRule"}, "cert-manager.io/v1": {"Issuer", "Certificate"}}
+FOREIGN = {
+    "monitoring.coreos.com/v1": {"ServiceMonitor", "PrometheusRule"},
+    "cert-manager.io/v1": {"Issuer", "Certificate"},
+    "gateway.networking.k8s.io/v1": {"HTTPRoute", "BackendTLSPolicy"},
+}
 
 
 @functools.cache
@@ -29,8 +34,8 @@ def test_objects_match_the_schemas_of_kubernetes(objects, version):
     assert checked > 8
 
 
-def test_a_wrong_field_is_noticed(objects):
-    thing = next(o for o in objects if o["kind"] == "StatefulSet")
+def test_a_wrong_field_is_noticed():
+    thing = one(render(), "StatefulSet", "omma-shard")
     broken = thing | {"spec": thing["spec"] | {"podManagmentPolicy": "Parallel"}}
     with pytest.raises(kubernetes_validate.ValidationError):
         kubernetes_validate.validate(broken, VERSIONS[-1], strict=True)

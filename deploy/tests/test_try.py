@@ -1,4 +1,4 @@
-"""Checks that deploy/kind/try does not touch existing releases, with simulated versions of kubectl and helm."""
+"""Checks that deploy/kind/try does not touch existing namespaces, with simulated versions of kubectl and helm."""
 
 import os
 import shutil
@@ -9,7 +9,7 @@ from conftest import ROOT
 
 pytestmark = pytest.mark.skipif(not shutil.which("jq"), reason="jq is not there")
 
-# Records its arguments, and prints the file named after the command and its first argument, such as kubectl-get. Fails
+# Records its arguments, and prints the file named after the command and its first argument, such as kubectl-create. Fails
 # without such a file.
 TOOL = r"""#!/bin/sh
 echo "${0##*/} $*" >> "$ANSWERS/asked"
@@ -18,7 +18,6 @@ for word in "$@"; do
 done
 exit 1
 """
-CHANGES = ("upgrade", "uninstall", "delete", "apply", "rollback", "drain")
 
 
 def tried(folder, answers: dict[str, str]) -> tuple[str, list[str]]:
@@ -35,24 +34,13 @@ def tried(folder, answers: dict[str, str]) -> tuple[str, list[str]]:
     return done.stdout + done.stderr, (folder / "asked").read_text().splitlines()
 
 
-def changed(asked: list[str]) -> list[str]:
-    return [line for line in asked if any(word in line.split() for word in CHANGES)]
+def test_nothing_is_done_in_a_namespace_that_it_could_not_create(tmp_path):
+    said, asked = tried(tmp_path, {})
+    assert "--namespace chooses another one" in said
+    assert asked == ["kubectl --context theirs --namespace omma-try create namespace omma-try"]
 
 
-def test_an_existing_release_is_not_changed(tmp_path):
-    said, asked = tried(tmp_path, {"helm-list": "omma\n", "kubectl-get": "namespace/omma-try\n"})
-    assert "a release omma" in said and changed(asked) == []
-
-
-@pytest.mark.parametrize("answers", [{}, {"helm-list": ""}], ids=["nothing", "kubectl"])
-def test_a_cluster_that_does_not_answer_is_not_changed(tmp_path, answers):
-    _, asked = tried(tmp_path, answers)
-    assert changed(asked) == []
-
-
-@pytest.mark.parametrize(("namespace", "removed"), [("namespace/omma-try\n", False), ("", True)], ids=["theirs", "ours"])
-def test_only_its_own_namespace_is_deleted(tmp_path, namespace, removed):
-    _, asked = tried(tmp_path, {"helm-list": "", "kubectl-get": namespace, "helm-uninstall": "", "kubectl-delete": ""})
-    assert any(line.startswith("helm upgrade") for line in asked), "the install was tried"
-    assert any(line.startswith("helm uninstall") for line in asked)
-    assert any("delete namespace" in line for line in asked) == removed
+def test_its_own_namespace_is_deleted_after_a_failure(tmp_path):
+    _, asked = tried(tmp_path, {"kubectl-create": "", "kubectl-label": ""})
+    assert any(" install omma " in line for line in asked) and not any(" test omma" in line for line in asked)
+    assert "delete namespace omma-try" in asked[-1]

@@ -5,6 +5,9 @@
 {{- include "omma.checkNodes" . -}}
 {{- include "omma.checkBudgets" . -}}
 {{- include "omma.checkSecurity" . -}}
+{{- include "omma.checkHttp" . -}}
+{{- include "omma.checkModels" . -}}
+{{- include "omma.checkBackup" . -}}
 {{- include "omma.checkScaleDown" . -}}
 {{- include "omma.checkDisks" . -}}
 {{- end -}}
@@ -22,9 +25,6 @@
 {{- $replication := int .Values.cluster.replication -}}
 {{- if lt $replicas $replication -}}
 {{- fail (printf "shard.replicas (%d) is below cluster.replication (%d): each replica of a group needs its own node. Raise shard.replicas, or lower cluster.replication for a new cluster." $replicas $replication) -}}
-{{- end -}}
-{{- if ne (empty $shard.model.volume) (empty $shard.model.folder) -}}
-{{- fail "shard.model needs both volume and folder, or neither for the built-in model." -}}
 {{- end -}}
 {{- $key := .Values.zoneSpread.topologyKey -}}
 {{- if and .Values.zoneSpread.enabled (not (include "omma.zoneLabel" .)) (not (include "omma.sets" (dict "values" $shard "env" "OMMA_ZONE"))) -}}
@@ -70,6 +70,10 @@
 {{- if and .Values.auth.enabled (not $tls.enabled) -}}
 {{- fail "auth.enabled without tls.enabled would send API keys in plain text. Turn TLS on, or both off." -}}
 {{- end -}}
+{{- $jwt := values .Values.auth.jwt | compact -}}
+{{- if and $jwt (or (lt (len $jwt) 3) (not .Values.auth.enabled)) -}}
+{{- fail "auth.jwt needs issuer, audience and jwksConfigMap, and auth.enabled." -}}
+{{- end -}}
 {{- if and $tls.enabled (ne $tls.source "generated") -}}
 {{- range $name := list "public" "coordinator" "shard" -}}
 {{- if and (eq $tls.source "existing") (not (index $tls.existing $name)) -}}
@@ -83,6 +87,16 @@
 {{- end -}}
 {{- if and $tls.enabled (eq $tls.source "certManager") $tls.certManager.issuer -}}
 {{- include "omma.checkIssuer" . -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "omma.checkHttp" -}}
+{{- $http := .Values.http -}}
+{{- if and (or $http.ingress.enabled $http.route.parentRefs) (not (and $http.enabled $http.hosts)) -}}
+{{- fail "An Ingress or a route needs http.enabled, and its host names in http.hosts." -}}
+{{- end -}}
+{{- if and $http.enabled (eq (int $http.port) (int .Values.coordinator.service.port)) -}}
+{{- fail "http.port and coordinator.service.port are ports of one service, so they must differ." -}}
 {{- end -}}
 {{- end -}}
 

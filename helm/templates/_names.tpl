@@ -12,6 +12,7 @@
 
 {{- define "omma.coordinator" -}}{{ include "omma.fullname" . }}-coordinator{{- end -}}
 {{- define "omma.shard" -}}{{ include "omma.fullname" . }}-shard{{- end -}}
+{{- define "omma.backup" -}}{{ include "omma.fullname" . }}-backup{{- end -}}
 {{/* The headless service that gives each shard pod a DNS name, even before it is ready. */}}
 {{- define "omma.peers" -}}{{ include "omma.fullname" . }}-shard-peers{{- end -}}
 
@@ -29,6 +30,9 @@ app.kubernetes.io/component: {{ . }}
 app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .root.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_" }}
+{{- with .root.Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
 {{/* Name of an image: (dict "root" . "name" "coordinator"). */}}
@@ -59,8 +63,7 @@ helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace 
 {{/* Host name and URL of the public API within Kubernetes. */}}
 {{- define "omma.serviceName" -}}{{ include "omma.fullname" . }}.{{ .Release.Namespace }}.svc{{- end -}}
 {{- define "omma.endpoint" -}}
-{{- $scheme := ternary "https" "http" .Values.tls.enabled -}}
-{{- printf "%s://%s:%d" $scheme (include "omma.serviceName" .) (int .Values.coordinator.service.port) -}}
+{{- printf "%s://%s:%d" (include "omma.scheme" .) (include "omma.serviceName" .) (int .Values.coordinator.service.port) -}}
 {{- end -}}
 
 {{/* The zone label, if Kubernetes copies it from nodes to their pods; otherwise empty. */}}
@@ -68,3 +71,6 @@ helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace 
 {{- $key := .Values.zoneSpread.topologyKey -}}
 {{- if has $key (list "topology.kubernetes.io/zone" "topology.kubernetes.io/region") -}}{{ $key }}{{- end -}}
 {{- end -}}
+
+{{/* Scheme of the public ports. It is also the name of the page's port, by which some proxies choose their protocol. */}}
+{{- define "omma.scheme" -}}{{ ternary "https" "http" .Values.tls.enabled }}{{- end -}}

@@ -10,10 +10,13 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Egress to DNS and to the pods of a component: (dict "root" . "component" "shard" "port" 7701). */}}
+{{/* Egress to DNS and to the pods of a component: (dict "root" . "component" "shard" "ports" (list 7701)). */}}
 {{- define "omma.egressTo" -}}
 - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
-- ports: [{protocol: TCP, port: {{ .port }}}]
+- ports:
+    {{- range .ports }}
+    - {protocol: TCP, port: {{ . }}}
+    {{- end }}
   to:
     - podSelector:
         matchLabels:
@@ -22,11 +25,17 @@
 
 {{/* Egress of servers: DNS, shard nodes and the trace collector. */}}
 {{- define "omma.egress" -}}
-{{ include "omma.egressTo" (dict "root" . "component" "shard" "port" 7701) }}
+{{ include "omma.egressTo" (dict "root" . "component" "shard" "ports" (list 7701)) }}
 {{- with .Values.telemetry.otlpEndpoint }}
 - ports: [{protocol: TCP, port: {{ regexFind "[0-9]+$" . }}}]
 {{- end }}
 {{- with .Values.networkPolicy.extraEgress }}
 {{ toYaml . }}
 {{- end }}
+{{- end -}}
+
+{{/* Egress to the port of a URL, or to that of HTTPS if the URL is empty. A policy cannot name hosts. */}}
+{{- define "omma.egressToUrl" -}}
+{{- $port := (urlParse .).host | regexFind ":[0-9]+$" | trimPrefix ":" -}}
+- ports: [{protocol: TCP, port: {{ $port | default (ternary 80 443 (hasPrefix "http:" .)) }}}]
 {{- end -}}

@@ -1,13 +1,49 @@
 {{/* Settings that several pods share. */}}
 
+{{/* Labels and annotations of a pod: (dict "root" . "component" "shard" "values" .Values.shard). */}}
+{{- define "omma.podMetadata" -}}
+{{- $own := include "omma.selector" . | fromYaml -}}
+{{- if has .component (list "coordinator" "shard") -}}{{- $_ := set $own "omma.io/metrics" "true" -}}{{- end -}}
+labels:
+  {{- merge $own (.values.podLabels | default dict) .root.Values.commonLabels | toYaml | nindent 2 }}
+{{- with .values.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* The part of the spec that all pods have: (dict "root" . "values" .Values.shard), and optionally more "tolerations". */}}
+{{- define "omma.podSettings" -}}
+enableServiceLinks: false
+securityContext:
+  {{- include "omma.podSecurity" .root | nindent 2 }}
+{{- with .root.Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ . }}
+  {{- end }}
+{{- end }}
+{{- with .values.priorityClassName }}
+priorityClassName: {{ . }}
+{{- end }}
+{{- with .values.nodeSelector }}
+nodeSelector:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with concat .values.tolerations (.tolerations | default list) }}
+tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
 {{- define "omma.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 10001
-runAsGroup: 10001
-fsGroup: 10001
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile:
-  type: RuntimeDefault
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- $context = mergeOverwrite $context (.Values.podSecurityContext | default dict) -}}
+{{- /* OpenShift refuses ids outside the namespace's range. */ -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- end -}}
+{{- toYaml $context -}}
 {{- end -}}
 
 {{- define "omma.containerSecurity" -}}
@@ -17,13 +53,9 @@ capabilities:
   drop: [ALL]
 {{- end -}}
 
-{{/* Scheduling: (dict "root" . "component" "shard" "values" .Values.shard). */}}
+{{/* Spreads the pods of a server: (dict "root" . "component" "shard" "values" .Values.shard). */}}
 {{- define "omma.scheduling" -}}
 {{- $selector := include "omma.selector" . -}}
-{{- with .values.nodeSelector }}
-nodeSelector:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
 affinity:
 {{- if .values.affinity }}
   {{- toYaml .values.affinity | nindent 2 }}
@@ -48,15 +80,6 @@ topologySpreadConstraints:
 {{- end }}
 {{- end -}}
 
-{{- define "omma.pullSecrets" -}}
-{{- with .Values.image.pullSecrets -}}
-imagePullSecrets:
-{{- range . }}
-  - name: {{ . }}
-{{- end }}
-{{- end -}}
-{{- end -}}
-
 {{/* Probes; docs/observability.md explains them: (dict "startup" SECONDS). */}}
 {{- define "omma.probes" -}}
 startupProbe:
@@ -79,10 +102,12 @@ readinessProbe:
 {{/* Environment variables of both servers: (dict "root" . "component" "shard"). */}}
 {{- define "omma.env" -}}
 {{- $tls := .root.Values.tls -}}
-- name: OMMA_LOG
-  value: {{ .root.Values.telemetry.log | quote }}
 - name: OMMA_TRACE_SAMPLE
   value: {{ .root.Values.telemetry.traceSample | quote }}
+{{- with .root.Values.telemetry.log }}
+- name: OMMA_LOG
+  value: {{ . | quote }}
+{{- end }}
 {{- if $tls.enabled }}
 - name: OMMA_PEER_TLS_CERT
   value: /etc/omma/tls-peer/tls.crt
@@ -104,43 +129,4 @@ readinessProbe:
 {{- with .Values.telemetry.otlpEndpoint }}
 - --otlp-endpoint={{ . }}
 {{- end }}
-{{- end -}}
-
-{{/* Pods with the command line: environment, mounts and volumes for access to the API. */}}
-{{- define "omma.cliEnv" -}}
-- name: OMMA_ENDPOINT
-  value: {{ include "omma.endpoint" . }}
-{{- if .Values.tls.enabled }}
-- name: OMMA_CA
-  value: /etc/omma/tls-public/ca.crt
-{{- end }}
-{{- if .Values.auth.enabled }}
-- name: OMMA_API_KEY
-  valueFrom:
-    secretKeyRef: {name: {{ include "omma.keysSecret" . }}, key: admin}
-{{- end }}
-{{- end -}}
-
-{{- define "omma.cliMounts" -}}
-- {name: tmp, mountPath: /tmp}
-{{- if .Values.tls.enabled }}
-- {name: tls-public, mountPath: /etc/omma/tls-public, readOnly: true}
-{{- end }}
-{{- end -}}
-
-{{/* Only the authority's certificate: the command line does not need the private key. */}}
-{{- define "omma.cliVolumes" -}}
-- name: tmp
-  emptyDir: {sizeLimit: 64Mi}
-{{- if .Values.tls.enabled }}
-- name: tls-public
-  secret:
-    secretName: {{ include "omma.tlsSecret" (dict "root" . "name" "public") }}
-    items: [{key: ca.crt, path: ca.crt}]
-{{- end }}
-{{- end -}}
-
-{{- define "omma.cliResources" -}}
-requests: {cpu: 50m, memory: 64Mi}
-limits: {memory: 256Mi}
 {{- end -}}

@@ -5,4 +5,8 @@ metadata:
   name: {{ include "omma.fullname" . }}
   labels:
     {{- include "omma.labels" (dict "root" .) | nindent 4 }}
+  {{- with .Values.serviceAccountAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 automountServiceAccountToken: false

@@ -106,15 +106,17 @@ if [ "$MAKE_TLS" = true ]; then
     set +f
 fi
 
-# `keys` is the file with hashed keys for the coordinators; `admin` is the key itself, for hooks, tests and the first
-# user.
+# `keys` is the file with hashed keys for the coordinators. `admin` is a key for the chart's own pods and the first user,
+# and `reader` one for those who only search.
 if [ "$MAKE_KEYS" = true ]; then
     if present "$NAME-api-keys"; then
         echo "secret $NAME-api-keys exists"
     else
-        omma --json keys new admin --roles read,write,admin --collections '*' > new.json
-        jq -r .line new.json > "keys"
-        jq -j .key new.json > "admin"
-        store "$NAME-api-keys" Opaque keys=keys admin=admin
+        omma --json keys new admin --roles read,write,admin --collections '*' > admin.json
+        omma --json keys new reader --roles read --collections '*' > reader.json
+        jq -r .line admin.json reader.json > "keys"
+        jq -j .key admin.json > "admin"
+        jq -j .key reader.json > "reader"
+        store "$NAME-api-keys" Opaque keys=keys admin=admin reader=reader
     fi
 fi

@@ -1,5 +1,6 @@
 {{- $id := dict "root" . "component" "coordinator" "values" .Values.coordinator -}}
 {{- $values := .Values.coordinator -}}
+{{- $jwt := .Values.auth.jwt -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,28 +19,13 @@ spec:
       {{- include "omma.selector" $id | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "omma.selector" $id | nindent 8 }}
-        omma.io/metrics: "true"
-      {{- with $values.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "omma.podMetadata" $id | nindent 6 }}
     spec:
       serviceAccountName: {{ include "omma.fullname" . }}
       automountServiceAccountToken: false
-      enableServiceLinks: false
       terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
-      securityContext:
-        {{- include "omma.podSecurity" . | nindent 8 }}
-      {{- with include "omma.pullSecrets" . }}
-      {{- . | nindent 6 }}
-      {{- end }}
+      {{- include "omma.podSettings" $id | nindent 6 }}
       {{- include "omma.scheduling" $id | nindent 6 }}
-      {{- with $values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
       containers:
         - name: coordinator
           image: {{ include "omma.image" (dict "root" . "name" "coordinator") }}
@@ -69,11 +55,32 @@ spec:
             - name: OMMA_API_KEYS
               value: /etc/omma/api-keys/keys
             {{- end }}
+            {{- if $jwt.issuer }}
+            - name: OMMA_JWT_ISSUER
+              value: {{ $jwt.issuer | quote }}
+            - name: OMMA_JWT_AUDIENCE
+              value: {{ $jwt.audience | quote }}
+            - name: OMMA_JWT_JWKS
+              value: /etc/omma/jwks/jwks.json
+            {{- end }}
+            {{- if .Values.http.enabled }}
+            - name: OMMA_HTTP
+              value: {{ printf "%s:8080" .Values.bindAddress | quote }}
+            - name: OMMA_HTTP_HOST
+              value: {{ concat (include "omma.publicNames" . | fromYamlArray) .Values.http.hosts | uniq | join "," | quote }}
+            {{- with .Values.http.origins }}
+            - name: OMMA_HTTP_ORIGIN
+              value: {{ join "," . | quote }}
+            {{- end }}
+            {{- end }}
             {{- with $values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
             - {name: grpc, containerPort: 7700}
+            {{- if .Values.http.enabled }}
+            - {name: http, containerPort: 8080}
+            {{- end }}
             - {name: admin, containerPort: 7710}
           {{- include "omma.probes" (dict "startup" 300) | nindent 10 }}
           lifecycle:
@@ -92,8 +99,20 @@ spec:
             {{- if .Values.auth.enabled }}
             - {name: api-keys, mountPath: /etc/omma/api-keys, readOnly: true}
             {{- end }}
+            {{- if $jwt.issuer }}
+            - {name: jwks, mountPath: /etc/omma/jwks, readOnly: true}
+            {{- end }}
             - {name: tmp, mountPath: /tmp}
+            {{- with $values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with $values.sidecars }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
+        {{- with $values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- if .Values.tls.enabled }}
         - name: tls-public
           secret:
@@ -108,6 +127,10 @@ spec:
           secret:
             secretName: {{ include "omma.keysSecret" . }}
             items: [{key: keys, path: keys}]
+        {{- end }}
+        {{- if $jwt.issuer }}
+        - name: jwks
+          configMap: {name: {{ $jwt.jwksConfigMap }}}
         {{- end }}
         - name: tmp
           emptyDir: {sizeLimit: 64Mi}

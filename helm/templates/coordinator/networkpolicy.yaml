@@ -12,14 +12,19 @@ spec:
       {{- include "omma.selector" $id | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    - ports: [{protocol: TCP, port: 7700}]
+    - ports:
+        - {protocol: TCP, port: 7700}
+        {{- if .Values.http.enabled }}
+        - {protocol: TCP, port: 8080}
+        {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:
         {{- toYaml . | nindent 8 }}
-        # The hooks and tests of this release.
+        {{- range $component := list "cli" "models" "backup" "toolbox" }}
         - podSelector:
             matchLabels:
-              {{- include "omma.selector" (dict "root" $ "component" "cli") | nindent 14 }}
+              {{- include "omma.selector" (dict "root" $ "component" $component) | nindent 14 }}
+        {{- end }}
       {{- end }}
     {{- include "omma.metricsIngress" (dict "root" . "port" 7710) | nindent 4 }}
   egress:

@@ -18,3 +18,9 @@ spec:
       port: {{ .Values.coordinator.service.port }}
       targetPort: grpc
       appProtocol: {{ ternary "https" "kubernetes.io/h2c" .Values.tls.enabled }}
+    {{- if .Values.http.enabled }}
+    - name: {{ include "omma.scheme" . }}
+      port: {{ .Values.http.port }}
+      targetPort: http
+      appProtocol: {{ include "omma.scheme" . }}
+    {{- end }}

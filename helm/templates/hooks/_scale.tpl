@@ -2,7 +2,7 @@
      When it undrains, the first ordinal comes from the ConfigMap below. */}}
 {{- define "omma.scaleJob" -}}
 {{- $name := printf "%s-%s" (include "omma.fullname" .root) .name -}}
-{{- $id := dict "root" .root "component" "cli" -}}
+{{- $id := dict "root" .root "component" "cli" "values" .root.Values.cli -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -28,21 +28,14 @@ spec:
   activeDeadlineSeconds: {{ .root.Values.shard.drainSeconds }}
   template:
     metadata:
-      labels:
-        {{- include "omma.selector" $id | nindent 8 }}
+      {{- include "omma.podMetadata" $id | nindent 6 }}
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        {{- include "omma.podSecurity" .root | nindent 8 }}
-      {{- with include "omma.pullSecrets" .root }}
-      {{- . | nindent 6 }}
-      {{- end }}
+      {{- include "omma.podSettings" $id | nindent 6 }}
       containers:
         - name: {{ .name }}
-          image: {{ include "omma.image" (dict "root" .root "name" "cli") }}
-          imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+          {{- include "omma.cliContainer" .root | nindent 10 }}
           command: [sh, /scripts/scale.sh]
           env:
             {{- include "omma.cliEnv" .root | nindent 12 }}
@@ -54,10 +47,6 @@ spec:
             - {name: NOTE, value: /drained/from}
             {{- end }}
             - {name: BELOW, value: {{ .below | quote }}}
-          resources:
-            {{- include "omma.cliResources" .root | nindent 12 }}
-          securityContext:
-            {{- include "omma.containerSecurity" .root | nindent 12 }}
           volumeMounts:
             - {name: scripts, mountPath: /scripts, readOnly: true}
             {{- if eq .name "undrain" }}

@@ -1,7 +1,7 @@
 {{- if include "omma.generates" . }}
 {{- $name := printf "%s-credentials" (include "omma.fullname" .) }}
 {{- $full := include "omma.fullname" . }}
-{{- $id := dict "root" . "component" "credentials" }}
+{{- $id := dict "root" . "component" "credentials" "values" .Values.cli }}
 {{- $tls := and .Values.tls.enabled (eq .Values.tls.source "generated") }}
 {{- $keys := and .Values.auth.enabled (not .Values.auth.existingSecret) }}
 # Creates missing secrets before an install or upgrade. They are not part of the release, so upgrades and uninstalls
@@ -96,22 +96,15 @@ spec:
   activeDeadlineSeconds: 300
   template:
     metadata:
-      labels:
-        {{- include "omma.selector" $id | nindent 8 }}
+      {{- include "omma.podMetadata" $id | nindent 6 }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: true
-      enableServiceLinks: false
-      securityContext:
-        {{- include "omma.podSecurity" . | nindent 8 }}
-      {{- with include "omma.pullSecrets" . }}
-      {{- . | nindent 6 }}
-      {{- end }}
+      {{- include "omma.podSettings" $id | nindent 6 }}
       containers:
         - name: credentials
-          image: {{ include "omma.image" (dict "root" . "name" "cli") }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "omma.cliContainer" . | nindent 10 }}
           command: [sh, /scripts/credentials.sh]
           env:
             - {name: NAME, value: {{ $full | quote }}}
@@ -121,10 +114,6 @@ spec:
             - {name: PUBLIC_NAMES, value: {{ include "omma.publicNames" . | fromYamlArray | join " " | quote }}}
             - {name: COORDINATOR_NAMES, value: {{ include "omma.coordinatorNames" . | fromYamlArray | join " " | quote }}}
             - {name: SHARD_NAMES, value: {{ include "omma.shardNames" . | fromYamlArray | join " " | quote }}}
-          resources:
-            {{- include "omma.cliResources" . | nindent 12 }}
-          securityContext:
-            {{- include "omma.containerSecurity" . | nindent 12 }}
           volumeMounts:
             - {name: scripts, mountPath: /scripts, readOnly: true}
             - {name: tmp, mountPath: /tmp}

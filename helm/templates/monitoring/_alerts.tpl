@@ -36,3 +36,22 @@
           kubectl --namespace {{ .Release.Namespace }} describe pod says how it ended (OOMKilled: more memory; exit code 1: its
           log, with --previous; a failed liveness probe: a process that hung).
 {{- end -}}
+
+{{/* A CronJob that has never succeeded counts from its creation. Without metrics, nobody would notice, so that fires, too. */}}
+{{- define "omma.backupAlerts" -}}
+{{- $of := printf "{namespace=%q,cronjob=%q}" .Release.Namespace (include "omma.backup" .) -}}
+- name: omma-backup
+  rules:
+    - alert: OmmaBackupTooOld
+      expr: >-
+        time() - (max(kube_cronjob_status_last_successful_time{{ $of }}) or max(kube_cronjob_created{{ $of }}) or vector(0))
+        > {{ .Values.backup.maxAgeHours }} * 3600
+      for: 15m
+      labels: {severity: warning, namespace: {{ .Release.Namespace }}, cronjob: {{ include "omma.backup" . }}}
+      annotations:
+        summary: No backup of {{ include "omma.fullname" . }} has finished for {{ .Values.backup.maxAgeHours }} hours
+        description: Its jobs fail or do not start, or Prometheus has no metrics of the CronJob from kube-state-metrics.
+        runbook: >-
+          Run kubectl --namespace {{ .Release.Namespace }} describe cronjob {{ include "omma.backup" . }}, and read the log of
+          its last job. Older backups are kept until a new one has finished.
+{{- end -}}

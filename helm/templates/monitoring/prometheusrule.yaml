@@ -19,5 +19,8 @@ spec:
     {{- if $.Values.monitoring.serviceMonitor.enabled }}
     {{- include "omma.releaseAlerts" $ | nindent 4 }}
     {{- end }}
+    {{- if $.Values.backup.schedule }}
+    {{- include "omma.backupAlerts" $ | nindent 4 }}
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -23,4 +23,7 @@ spec:
     {{- include "omma.metricsIngress" (dict "root" . "port" 7711) | nindent 4 }}
   egress:
     {{- include "omma.egress" . | nindent 4 }}
+    {{- if include "omma.fetchesDefaultModel" . }}
+    {{- include "omma.egressToUrl" .Values.models.hub | nindent 4 }}
+    {{- end }}
 {{- end }}

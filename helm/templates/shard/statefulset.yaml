@@ -1,7 +1,8 @@
 {{- include "omma.checks" . -}}
-{{- $id := dict "root" . "component" "shard" "values" .Values.shard -}}
 {{- $values := .Values.shard -}}
 {{- $gpu := $values.gpu -}}
+{{- $id := dict "root" . "component" "shard" "values" $values "tolerations" (ternary $gpu.tolerations list $gpu.enabled) -}}
+{{- $mountsModels := hasPrefix "/models/" .Values.models.default -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -23,31 +24,20 @@ spec:
       {{- include "omma.selector" $id | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "omma.selector" $id | nindent 8 }}
-        omma.io/metrics: "true"
-      {{- with $values.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "omma.podMetadata" $id | nindent 6 }}
     spec:
       serviceAccountName: {{ include "omma.fullname" . }}
       automountServiceAccountToken: false
-      enableServiceLinks: false
       # After SIGTERM, the node hands over its leaderships, finishes running requests and flushes.
       terminationGracePeriodSeconds: {{ $values.terminationGracePeriodSeconds }}
-      securityContext:
-        {{- include "omma.podSecurity" . | nindent 8 }}
-      {{- with include "omma.pullSecrets" . }}
-      {{- . | nindent 6 }}
-      {{- end }}
+      {{- include "omma.podSettings" $id | nindent 6 }}
       {{- include "omma.scheduling" $id | nindent 6 }}
       {{- if and $gpu.enabled $gpu.runtimeClassName }}
       runtimeClassName: {{ $gpu.runtimeClassName }}
       {{- end }}
-      {{- with concat $values.tolerations (ternary $gpu.tolerations list $gpu.enabled) }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
+      {{- if include "omma.fetchesDefaultModel" . }}
+      initContainers:
+        {{- include "omma.fetchDefaultModel" . | nindent 8 }}
       {{- end }}
       containers:
         - name: shard
@@ -93,9 +83,9 @@ spec:
             {{- end }}
             - name: OMMA_DEVICE
               value: {{ ternary "cuda:0" "cpu" $gpu.enabled | quote }}
-            {{- if $values.model.volume }}
+            {{- with include "omma.defaultModel" . }}
             - name: OMMA_MODEL
-              value: {{ printf "/models/%s" (trimPrefix "/" $values.model.folder) | quote }}
+              value: {{ . | quote }}
             {{- end }}
             {{- with $values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -118,17 +108,29 @@ spec:
             {{- include "omma.containerSecurity" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/omma}
-            {{- if $values.model.volume }}
-            - {name: model, mountPath: /models, readOnly: true}
+            {{- if $mountsModels }}
+            - {name: models, mountPath: /models, readOnly: true}
             {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: tls-peer, mountPath: /etc/omma/tls-peer, readOnly: true}
             {{- end }}
             - {name: tmp, mountPath: /tmp}
+            {{- with $values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with $values.sidecars }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
-        {{- if $values.model.volume }}
-        - name: model
-          {{- toYaml $values.model.volume | nindent 10 }}
+        {{- with $values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if $mountsModels }}
+        - name: models
+          {{- toYaml .Values.models.volume | nindent 10 }}
+        {{- else if and (include "omma.fetchesDefaultModel" .) .Values.cli.caConfigMap }}
+        - name: authorities
+          configMap: {name: {{ .Values.cli.caConfigMap }}}
         {{- end }}
         {{- if .Values.tls.enabled }}
         - name: tls-peer

@@ -1,5 +1,5 @@
 {{- $name := printf "%s-test" (include "omma.fullname" .) }}
-{{- $id := dict "root" . "component" "cli" }}
+{{- $id := dict "root" . "component" "cli" "values" .Values.cli }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -25,27 +25,20 @@ metadata:
     {{- include "omma.labels" $id | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "test" "weight" 0) | nindent 4 }}
+    {{- with .Values.cli.podAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 spec:
   restartPolicy: Never
   activeDeadlineSeconds: 300
   automountServiceAccountToken: false
-  enableServiceLinks: false
-  securityContext:
-    {{- include "omma.podSecurity" . | nindent 4 }}
-  {{- with include "omma.pullSecrets" . }}
-  {{- . | nindent 2 }}
-  {{- end }}
+  {{- include "omma.podSettings" $id | nindent 2 }}
   containers:
     - name: find
-      image: {{ include "omma.image" (dict "root" . "name" "cli") }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      {{- include "omma.cliContainer" . | nindent 6 }}
       command: [sh, /scripts/find.sh]
       env:
         {{- include "omma.cliEnv" . | nindent 8 }}
-      resources:
-        {{- include "omma.cliResources" . | nindent 8 }}
-      securityContext:
-        {{- include "omma.containerSecurity" . | nindent 8 }}
       volumeMounts:
         - {name: scripts, mountPath: /scripts, readOnly: true}
         - {name: pictures, mountPath: /pictures, readOnly: true}

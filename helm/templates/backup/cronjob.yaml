@@ -1,0 +1,39 @@
+{{- $backup := .Values.backup }}
+{{- if $backup.schedule }}
+{{- $id := dict "root" . "component" "backup" "values" .Values.cli }}
+{{- $command := list "omma" "backup" "--all" "--to" (include "omma.backupPlace" .) "--keep" (int $backup.keep | toString) }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ include "omma.backup" . }}
+  labels:
+    {{- include "omma.labels" $id | nindent 4 }}
+spec:
+  schedule: {{ $backup.schedule | quote }}
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    metadata:
+      labels:
+        {{- include "omma.labels" $id | nindent 8 }}
+    spec:
+      backoffLimit: 3
+      # A job that never ends would hold up all later ones.
+      activeDeadlineSeconds: {{ mul $backup.maxAgeHours 3600 }}
+      template:
+        metadata:
+          {{- include "omma.podMetadata" $id | nindent 10 }}
+        spec:
+          restartPolicy: Never
+          {{- if and $backup.existingClaim .Values.cli.toolbox }}
+          # The toolbox has mounted the volume, and most volumes attach to one machine at a time.
+          affinity:
+            podAffinity:
+              requiredDuringSchedulingIgnoredDuringExecution:
+                - topologyKey: kubernetes.io/hostname
+                  labelSelector:
+                    matchLabels:
+                      {{- include "omma.selector" (dict "root" . "component" "toolbox") | nindent 22 }}
+          {{- end }}
+          {{- include "omma.podWithBackups" (set $id "command" $command) | nindent 10 }}
+{{- end }}

@@ -1,0 +1,66 @@
+{{/* Parts of the pods with the command line. */}}
+
+{{- define "omma.cliContainer" -}}
+image: {{ include "omma.image" (dict "root" . "name" "cli") }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+resources:
+  {{- toYaml .Values.cli.resources | nindent 2 }}
+securityContext:
+  {{- include "omma.containerSecurity" . | nindent 2 }}
+{{- end -}}
+
+{{/* Environment without access to the API. */}}
+{{- define "omma.cliBaseEnv" -}}
+- {name: OMMA_CACHE, value: /tmp/cache}
+{{- with .Values.models.hub }}
+- {name: HF_ENDPOINT, value: {{ . | quote }}}
+{{- end }}
+{{- if .Values.cli.caConfigMap }}
+- {name: SSL_CERT_FILE, value: /etc/omma/authorities/ca.crt}
+{{- end }}
+{{- with .Values.cli.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* Environment, mounts and volumes with access to the API. */}}
+{{- define "omma.cliEnv" -}}
+- name: OMMA_ENDPOINT
+  value: {{ include "omma.endpoint" . }}
+{{- if .Values.tls.enabled }}
+- name: OMMA_CA
+  value: /etc/omma/tls-public/ca.crt
+{{- end }}
+{{- if .Values.auth.enabled }}
+- name: OMMA_API_KEY
+  valueFrom:
+    secretKeyRef: {name: {{ include "omma.keysSecret" . }}, key: admin}
+{{- end }}
+{{ include "omma.cliBaseEnv" . }}
+{{- end -}}
+
+{{- define "omma.cliMounts" -}}
+- {name: tmp, mountPath: /tmp}
+{{- if .Values.tls.enabled }}
+- {name: tls-public, mountPath: /etc/omma/tls-public, readOnly: true}
+{{- end }}
+{{- if .Values.cli.caConfigMap }}
+- {name: authorities, mountPath: /etc/omma/authorities, readOnly: true}
+{{- end }}
+{{- end -}}
+
+{{/* /tmp has room for a model. Of the public certificate's secret, the command line only gets the authority. */}}
+{{- define "omma.cliVolumes" -}}
+- name: tmp
+  emptyDir: {sizeLimit: 16Gi}
+{{- if .Values.tls.enabled }}
+- name: tls-public
+  secret:
+    secretName: {{ include "omma.tlsSecret" (dict "root" . "name" "public") }}
+    items: [{key: ca.crt, path: ca.crt}]
+{{- end }}
+{{- with .Values.cli.caConfigMap }}
+- name: authorities
+  configMap: {name: {{ . }}}
+{{- end }}
+{{- end -}}

@@ -1,0 +1,68 @@
+{{/* Whether shard pods download the default model. */}}
+{{- define "omma.fetchesDefaultModel" -}}
+{{- if hasKey (.Files.Get "files/models.yaml" | fromYaml) .Values.models.default -}}true{{- end -}}
+{{- end -}}
+
+{{/* The value of --model. A download is kept on the pod's disk, so that a restart does not depend on the hub. */}}
+{{- define "omma.defaultModel" -}}
+{{- if include "omma.fetchesDefaultModel" . -}}/var/lib/omma/default-model/{{- end -}}
+{{- .Values.models.default -}}
+{{- end -}}
+
+{{/* The init container of shard pods. It checks a model that is there, and replaces a damaged one. */}}
+{{- define "omma.fetchDefaultModel" -}}
+- name: fetch-model
+  {{- include "omma.cliContainer" . | nindent 2 }}
+  command: [tini, -g, --, sh, -c]
+  args:
+    - omma model get "$MODEL" --to "$FOLDER" || { rm -rf "$FOLDER" && omma model get "$MODEL" --to "$FOLDER"; }
+  env:
+    - {name: MODEL, value: {{ .Values.models.default | quote }}}
+    - {name: FOLDER, value: {{ include "omma.defaultModel" . | quote }}}
+    {{- include "omma.cliBaseEnv" . | nindent 4 }}
+  volumeMounts:
+    - {name: data, mountPath: /var/lib/omma}
+    - {name: tmp, mountPath: /tmp}
+    {{- if .Values.cli.caConfigMap }}
+    - {name: authorities, mountPath: /etc/omma/authorities, readOnly: true}
+    {{- end }}
+{{- end -}}
+
+{{- define "omma.checkModels" -}}
+{{- $models := .Values.models -}}
+{{- $known := .Files.Get "files/models.yaml" | fromYaml -}}
+{{- $names := concat (keys $known | sortAlpha) (list "efficientnet-lite0" "efficientnet-lite0-512") -}}
+{{- $all := prepend $models.extra $models.default | compact | uniq -}}
+{{- range $all -}}
+{{- if hasPrefix "/models/" . -}}
+{{- if not $models.volume -}}{{- fail (printf "The model %s needs models.volume." .) -}}{{- end -}}
+{{- /* Pods that fetch a repository at different times could get different weights, so it cannot be the default. */ -}}
+{{- else if not (or (has . $names) (and (contains "/" .) (ne . $models.default))) -}}
+{{- fail (printf "The chart does not know the model %s. Name one of %s, or /models/FOLDER of models.volume. models.extra also takes repositories, as OWNER/NAME." . (join ", " $names)) -}}
+{{- end -}}
+{{- end -}}
+{{- include "omma.checkModelMemory" (dict "root" . "models" $all "known" $known) -}}
+{{- end -}}
+
+{{/* A node gives its models half of --memory-limit-mib, which is a quarter of the pod's limit unless the user sets the flag. */}}
+{{- define "omma.checkModelMemory" -}}
+{{- $shard := .root.Values.shard -}}
+{{- $precision := include "omma.setting" (dict "values" $shard "env" "OMMA_MODEL_PRECISION" "flag" "--model-precision") | default (ternary "float" "int8" $shard.gpu.enabled) -}}
+{{- $needed := 0 -}}
+{{- range .models -}}
+{{- $needed = add $needed (dig . (dig (base .) $precision 0 $.known) $.root.Values.models.memoryMib) -}}
+{{- end -}}
+{{- $own := include "omma.setting" (dict "values" $shard "env" "OMMA_MEMORY_LIMIT_MIB" "flag" "--memory-limit-mib") -}}
+{{- $planned := $own | default (include "omma.shardMemoryMib" .root) | int64 -}}
+{{- if and $planned (gt (mul $needed 2) $planned) -}}
+{{- $advice := ternary (printf "shard.resources.limits.memory to at least %dMi" (mul $needed 4)) (printf "--memory-limit-mib to at least %d" (mul $needed 2)) (empty $own) -}}
+{{- fail (printf "The models (%s) need %d MiB of memory, but a shard node has %d MiB for models. Raise %s." (join ", " .models) $needed (div $planned 2) $advice) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The literal value that extraArgs or extraEnv give a flag, or nothing: (dict "values" .Values.shard "env" NAME "flag" NAME). */}}
+{{- define "omma.setting" -}}
+{{- $value := "" -}}
+{{- range .values.extraEnv -}}{{- if eq .name $.env -}}{{- $value = .value | default "" -}}{{- end -}}{{- end -}}
+{{- join " " .values.extraArgs | regexFind (printf "%s[= ][^ ]+" .flag) | regexFind "[^= ]+$" | default $value -}}
+{{- end -}}
