@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs in the client's pod: searches and writes twice a second, and records the results.
+# Runs in the toolbox: searches and writes twice a second, and records the results.
 #
 # Usage: watch.sh start PREFIX   begins; the ids of written images begin with PREFIX
 #        watch.sh stop           ends, and prints the numbers of successful and failed searches, of acknowledged and
