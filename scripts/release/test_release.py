@@ -43,7 +43,7 @@ def checkout(tmp_path) -> Path:
     for name in (".ci/tools", "scripts/release/common", "scripts/release/notes", "Cargo.toml", "helm/Chart.yaml"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
-    sections = ["[Unreleased]\nlater", f"[{VERSION}] - 2027-01-02\n### Added\nnow", "[0.0.1] - 2027-01-01\nearlier"]
+    sections = ["Unreleased\nlater", f"{VERSION} - 2027-01-02\n### Added\nnow", "0.0.1 - 2027-01-01\nearlier"]
     (tmp_path / "CHANGELOG.md").write_text("".join(f"## {section}\n" for section in sections))
     return tmp_path
 
@@ -86,7 +86,7 @@ def test_the_notes_are_the_section_of_the_tag(checkout):
 
 @pytest.mark.parametrize(
     ("name", "before"),
-    [("Cargo.toml", 'version = "'), ("helm/Chart.yaml", "version: "), ("helm/Chart.yaml", "appVersion: "), ("CHANGELOG.md", "[")],
+    [("Cargo.toml", 'version = "'), ("helm/Chart.yaml", "version: "), ("helm/Chart.yaml", "appVersion: "), ("CHANGELOG.md", "# ")],
 )
 def test_a_tag_is_refused_if_one_version_differs(checkout, name, before):
     path = checkout / name
