@@ -28,7 +28,7 @@ pub struct Args {
     /// Address of the public gRPC API. Port 0 takes a free port.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7700", env = "OMMA_LISTEN")]
     pub listen: String,
-    /// Address of the REST API and the web page, over HTTP without TLS; none if left out. Port 0 takes a free port.
+    /// Address of the REST API and the web page; none if left out. With --tls-cert it serves HTTPS. Port 0 takes a free port.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     pub http: Option<String>,
     /// Who may use the HTTP port.

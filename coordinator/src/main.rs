@@ -46,7 +46,8 @@ async fn serve(cli: Cli) -> Result<(), BoxError> {
     // Standard output has nothing else: a parent process that chose port 0 reads the port from it.
     let mut output = format!("omma-coordinator listening on {}\n", grpc.local_addr()?);
     if let Some(http) = &http {
-        output.push_str(&format!("omma-coordinator listening for HTTP on http://{}\n", http.local_addr()?));
+        let scheme = cli.args.public_tls.scheme();
+        output.push_str(&format!("omma-coordinator listening for HTTP on {scheme}://{}\n", http.local_addr()?));
     }
     print!("{output}");
     omma_coordinator::run(grpc, http, omma_coordinator::Args { probes, ..cli.args }, shutdown).await

@@ -9,9 +9,9 @@ use futures::FutureExt;
 use futures::future::OptionFuture;
 use omma_common::admin::{HealthSource, Probes};
 use omma_common::rpc::{RpcLayer, Traces};
-use omma_common::serve::{ConnectionLimits, Security, listen};
+use omma_common::serve::{ConnectionLimits, listen};
 use omma_common::shutdown::Shutdown;
-use omma_common::tls::args::{peer_dialer, public_port};
+use omma_common::tls::args::{http_port, peer_dialer, public_port};
 use tokio::net::TcpListener;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
@@ -57,6 +57,7 @@ const DRAIN: Duration = Duration::from_secs(10);
 pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
     let (address, http_address) = (grpc.local_addr()?, http.as_ref().map(TcpListener::local_addr).transpose()?);
     let security = public_port(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
+    let http_security = http_address.map(|at| http_port(&security, args.peer_tls.plaintext(), at)).transpose()?;
     let coordinator = coordinator(&args, address, http_address, shutdown.clone())?;
     crate::metrics::init();
     let source: Arc<dyn HealthSource> = coordinator.clone();
@@ -74,16 +75,16 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             roles_of: |path| CALLS.roles(path),
         })
         .map_response(move |answer| transport_errors::explain(answer, max_bytes));
-    let http = http.map(|listener| {
+    let http = http.zip(http_security).map(|(listener, security)| {
         let gateway = Gateway::new(layers.service(routes.clone()), max_bytes, coordinator.clients.clone());
         let connections = ConnectionLimits { max_connections: connections.max_connections.div_ceil(4), ..connections };
-        let scheme = if matches!(security, Security::Plain) { "http" } else { "https" };
         // For programs on this machine.
         let local =
             if address.ip().is_unspecified() { SocketAddr::from(([127, 0, 0, 1], address.port())) } else { address };
-        let endpoint = format!("{scheme}://{local}");
+        let endpoint = format!("{}://{local}", args.public_tls.scheme());
         let page_config = http::PageConfig { endpoint, maps: coordinator.cluster.watch() };
-        http::serve(listener, &CALLS.routes, gateway, args.allowed.clone(), page_config, connections, shutdown.clone())
+        let incoming = listen(listener, security, connections);
+        http::serve(incoming, &CALLS.routes, gateway, args.allowed.clone(), page_config, shutdown.clone())
     });
     let mut server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -110,7 +111,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     }
 }
 
-/// Makes the state of all requests. Refuses ports and connections that would be open to everybody, and warns if
+/// Makes the state of all requests. Refuses connections that would be open to everybody, and warns if
 /// everybody may call from other machines.
 fn coordinator(
     args: &Args,
@@ -121,13 +122,6 @@ fn coordinator(
     let (seeds, plaintext) = (args.seeds(), args.peer_tls.plaintext());
     if seeds.is_empty() {
         return Err("no shard node is named: the coordinator would never find a cluster".into());
-    }
-    if let Some(http) = http.filter(|http| !plaintext.allows(http.ip())) {
-        let text = format!(
-            "the HTTP address {http} is not on loopback, and this port has no TLS: put a TLS proxy in front of it, or \
-             accept that everybody on the network can read and write with --insecure-plaintext"
-        );
-        return Err(text.into());
     }
     let dialer = peer_dialer(args.peer_tls.files().as_ref(), plaintext, &seeds)?;
     let access = Access::new(&args.access)?;

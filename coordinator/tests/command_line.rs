@@ -29,10 +29,13 @@ fn an_unknown_flag_is_refused_with_a_hint() {
 
 #[test]
 fn a_port_for_other_machines_is_not_opened_without_tls() {
-    let output = run(&["--shard-nodes", "127.0.0.1:1", "--admin-listen", "off", "--listen", "0.0.0.0:0"]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    for part in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {
-        assert!(said.contains(part), "no {part}: {said}");
+    for (open, local) in [("--listen", "--http"), ("--http", "--listen")] {
+        let output =
+            run(&["--shard-nodes", "127.0.0.1:1", "--admin-listen", "off", open, "0.0.0.0:0", local, "127.0.0.1:0"]);
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(1), "{said}");
+        for part in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {
+            assert!(said.contains(part), "no {part}: {said}");
+        }
     }
 }

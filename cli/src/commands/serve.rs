@@ -41,8 +41,8 @@ pub(crate) struct ServeArgs {
     /// Address of the public gRPC API.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_LISTEN", default_value = "127.0.0.1:7700")]
     listen: String,
-    /// Address of the REST API and the web page, over HTTP; off for none. If left out: 127.0.0.1:8080, unless that port
-    /// is taken.
+    /// Address of the REST API and the web page; off for none. If left out: 127.0.0.1:8080, unless that port is taken.
+    /// With --tls-cert it serves HTTPS.
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     http: Option<String>,
     /// Address of the shard node in this process. Use the same one at every start.
@@ -169,8 +169,8 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         stop.fire();
     };
     let announcing = async {
-        let scheme = if args.security.public_tls.files().is_some() { "https" } else { "http" };
-        let page = page.map(|address| format!(", and browsers at http://{address}")).unwrap_or_default();
+        let scheme = args.security.public_tls.scheme();
+        let page = page.map(|address| format!(", and browsers at {scheme}://{address}")).unwrap_or_default();
         let text = format!(
             "Omma answers at {scheme}://{}{page}; its data is in {}. Ctrl-C ends it.",
             args.listen,

@@ -32,6 +32,8 @@ pub enum Security {
     Plain,
     /// TLS. Any client may connect.
     Public(Reloadable<ServerConfig>),
+    /// The same for HTTP/1.1. Browsers would choose HTTP/2 if the handshake offered it.
+    Web(Reloadable<ServerConfig>),
     /// TLS with client certificates: for processes with a certificate of the cluster that names their kind.
     Peers(Reloadable<PeerConfigs>),
 }
@@ -41,6 +43,11 @@ impl Security {
         match self {
             Self::Plain => None,
             Self::Public(config) => Some(config.get()),
+            Self::Web(config) => {
+                let mut config = ServerConfig::clone(&config.get());
+                config.alpn_protocols = vec![b"http/1.1".to_vec()];
+                Some(Arc::new(config))
+            }
             Self::Peers(configs) => Some(configs.get().server.clone()),
         }
     }

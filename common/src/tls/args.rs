@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use super::{Dialer, PeerTls, Plaintext, PublicTls, SecurityError};
 use crate::serve::Security;
 
-/// Flags for TLS on the public port.
+/// Flags for TLS on the public ports.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct PublicTlsArgs {
-    /// Certificate that clients see, with its chain, as PEM. Reloaded when it changes.
+    /// Certificate that clients and browsers see, with its chain, as PEM. Reloaded when it changes.
     #[arg(long, env = "OMMA_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
     /// Private key of that certificate, as PEM.
@@ -21,6 +21,11 @@ impl PublicTlsArgs {
     /// The certificate files, if TLS is on.
     pub fn files(&self) -> Option<PublicTls> {
         Some(PublicTls { cert: self.tls_cert.clone()?, key: self.tls_key.clone()? })
+    }
+
+    /// The scheme of the public ports' URLs.
+    pub fn scheme(&self) -> &'static str {
+        if self.files().is_some() { "https" } else { "http" }
     }
 }
 
@@ -55,6 +60,7 @@ impl PeerTlsArgs {
     }
 }
 
+const PUBLIC_FLAGS: &str = "--tls-cert and --tls-key";
 const PEER_FLAGS: &str = "--peer-tls-cert, --peer-tls-key and --peer-tls-ca";
 
 fn plain_port(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<Security, SecurityError> {
@@ -72,7 +78,15 @@ pub fn public_port(
 ) -> Result<Security, SecurityError> {
     match files {
         Some(files) => files.watch().map(Security::Public),
-        None => plain_port(plaintext, address, "--tls-cert and --tls-key"),
+        None => plain_port(plaintext, address, PUBLIC_FLAGS),
+    }
+}
+
+/// Like [`public_port`], for the HTTP port. It shares the certificate of the `public` port.
+pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -> Result<Security, SecurityError> {
+    match public {
+        Security::Public(config) => Ok(Security::Web(config.clone())),
+        _ => plain_port(plaintext, address, PUBLIC_FLAGS),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Serves the HTTP port: HTTP/1.1, with the same connection limits as the gRPC port.
+//! Serves the HTTP port: HTTP/1.1, with the same certificate and connection limits as the gRPC port.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -7,13 +7,12 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Method, Request, Response};
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use omma_common::serve::{Connection, ConnectionLimits, Security, listen};
+use omma_common::serve::Connection;
 use omma_common::shutdown::Shutdown;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tonic::transport::server::Connected;
 use tower::ServiceExt;
@@ -32,16 +31,14 @@ const BUFFER: usize = 64 << 10;
 
 /// Serves until `shutdown` begins, then finishes the running requests.
 pub(crate) async fn serve(
-    listener: TcpListener,
+    mut incoming: impl Stream<Item = std::io::Result<Connection>> + Unpin,
     routes: &'static [Route],
     gateway: Gateway,
     allowed: HttpArgs,
     page_config: PageConfig,
-    limits: ConnectionLimits,
     shutdown: Shutdown,
 ) {
     let (router, allowed) = (router::router(routes, &gateway, page_config), Arc::new(allowed));
-    let mut incoming = listen(listener, Security::Plain, limits);
     let mut open = JoinSet::new();
     loop {
         tokio::select! {

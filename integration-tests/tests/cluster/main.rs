@@ -27,6 +27,7 @@ mod full_memory;
 mod group_counts;
 mod home;
 mod hostile;
+mod https;
 mod learning;
 mod lists;
 mod model_commands;
