@@ -8,6 +8,7 @@ pub(crate) use omma_cli_common::flags::{InCollection, parse_timeout};
 
 /// Options of every command. They may stand before or after its name.
 #[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
     /// URL of the coordinator.
     #[arg(long, global = true, value_name = "URL", env = "OMMA_ENDPOINT", default_value = "http://127.0.0.1:7700")]

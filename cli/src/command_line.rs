@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap_complete::Shell;
 
 use crate::args::Global;
 use crate::commands::{
@@ -12,7 +13,7 @@ use crate::commands::{
     recommend, search, serve, status, subscription,
 };
 use crate::exit::{CliError, EXIT_CODES};
-use crate::output::Output;
+use crate::output::{Output, print};
 use crate::{backup, demo, eval, processes, runtime_library};
 
 /// Omma finds the images that look most like a given picture.
@@ -124,6 +125,14 @@ pub(crate) enum Command {
     /// The authority is ca.pem and ca.key in FOLDER; existing ones are kept. It signs new certificates for shard nodes
     /// (shard.pem), coordinators (coordinator.pem) and the public port (public.pem), each with a .key file.
     Certs(certs::CertsArgs),
+    /// Print a script with which a shell completes commands and options
+    ///
+    /// For bash, add `eval "$(omma completions bash)"` to ~/.bashrc; for zsh, add the same with `zsh` to ~/.zshrc. For fish,
+    /// run `omma completions fish > ~/.config/fish/completions/omma.fish`.
+    Completions {
+        /// The shell that reads the script.
+        shell: Shell,
+    },
     /// Print the path of the ONNX Runtime library; downloads it if it is missing
     RuntimeLibrary,
     /// Run a shard node, with the flags of omma-shard
@@ -168,10 +177,18 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Eval(args) => eval::run(&context, args).await,
         Command::Keys(command) => keys::run(&context, command),
         Command::Certs(args) => certs::run(&context, args),
+        Command::Completions { shell } => print(&completions(shell)),
         Command::RuntimeLibrary => runtime_library::run(context.output).await,
         Command::Shard(forwarded) => processes::shard_command(forwarded.flags).await,
         Command::Coordinator(forwarded) => processes::coordinator_command(forwarded.flags).await,
     }
+}
+
+/// The completion script. It is not written to standard output directly, where the generator would panic at a closed pipe.
+fn completions(shell: Shell) -> String {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "omma", &mut script);
+    String::from_utf8_lossy(&script).into_owned()
 }
 
 #[cfg(test)]
@@ -206,6 +223,36 @@ mod tests {
         assert!(cli.global.json && matches!(cli.command, Command::Status));
         assert_eq!((cli.global.endpoint.as_str(), cli.global.timeout), ("http://x:1", Duration::from_secs(2)));
         assert!(Cli::try_parse_from(["omma", "--timeout", "0s", "status"]).is_err());
+    }
+
+    #[test]
+    fn each_help_ends_its_options_with_the_global_ones() {
+        let mut commands = vec![Cli::command()];
+        commands[0].build();
+        while let Some(mut command) = commands.pop() {
+            let help = command.render_help().to_string();
+            let (own, global) = help.split_once("Global options:").unwrap();
+            for option in command.get_arguments().filter(|option| !option.is_hide_set()) {
+                let section = if option.is_global_set() { global } else { own };
+                assert!(
+                    option.get_long().is_none_or(|long| section.contains(&format!(" --{long}"))),
+                    "{option}: {help}"
+                );
+            }
+            commands.extend(command.get_subcommands().filter(|command| command.get_name() != "help").cloned());
+        }
+    }
+
+    #[test]
+    fn bash_completes_commands_and_options() {
+        let script = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&script, completions(Shell::Bash)).unwrap();
+        for (command, begun, whole) in [("collection", "add-m", "add-model"), ("search", "--only", "--only-alike")] {
+            let press_tab = r#". "$0"; COMP_WORDS=(omma $1 $2) COMP_CWORD=2; _omma omma $2 $1; echo "${COMPREPLY[@]}""#;
+            let mut bash = std::process::Command::new("bash");
+            let output = bash.args(["-c", press_tab]).arg(script.path()).args([command, begun]).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), whole, "{output:?}");
+        }
     }
 
     #[test]
