@@ -4,10 +4,9 @@
 //! After each batch of inserts the changed links are copied to [`Graph`]. Searches never call usearch: its `reserve` and `load` move
 //! memory that its searches read (2.26.6).
 
+use std::cell::RefCell;
 use std::collections::HashSet;
-use std::sync::{Arc, Weak};
 
-use parking_lot::RwLock;
 use usearch::{Index, IndexOptions, MetricKind, ScalarKind, VectorType};
 
 use super::graph::Graph;
@@ -19,12 +18,16 @@ const FIRST_CAPACITY: usize = 64;
 /// An item of the engine: the number of a row.
 type Item = [i8; size_of::<u32>()];
 
+thread_local! {
+    /// The rows that the engine's metric compares while this thread inserts. The metric cannot own them, because usearch never frees
+    /// one that was replaced (2.26.6), and all threads would contend for a shared lock.
+    static COMPARED: RefCell<Option<View>> = const { RefCell::new(None) };
+}
+
 /// Builds one graph.
 pub(super) struct Builder {
     /// `None` unless it is needed for inserts: searches do not use it.
     engine: Option<Index>,
-    /// The rows that the engine's metric compares. The metric is set once: usearch never frees one that was replaced (2.26.6).
-    compared: Weak<RwLock<View>>,
     /// The engine's own file, while the engine is not loaded.
     saved: Vec<u8>,
     config: IndexConfig,
@@ -34,7 +37,7 @@ pub(super) struct Builder {
 
 impl Builder {
     pub(super) fn new(config: &IndexConfig) -> Self {
-        Self { engine: None, compared: Weak::new(), saved: Vec::new(), config: config.clone(), levels: Vec::new() }
+        Self { engine: None, saved: Vec::new(), config: config.clone(), levels: Vec::new() }
     }
 
     /// A builder of a restored graph, from what [`Builder::levels`] and [`Builder::save`] have returned.
@@ -85,11 +88,12 @@ impl Builder {
             connectivity: self.config.connectivity,
             ..IndexOptions::default()
         };
-        let engine = Index::new(&options).map_err(engine_error)?;
+        let mut engine = Index::new(&options).map_err(engine_error)?;
         if !self.saved.is_empty() {
             engine.load_from_buffer(&self.saved).map_err(engine_error)?;
             self.saved = Vec::new();
         }
+        set_metric(&mut engine)?;
         Ok(engine)
     }
 
@@ -103,21 +107,14 @@ impl Builder {
         threads: usize,
         graph: &Graph,
     ) -> Result<Vec<(usize, usize)>, IndexError> {
-        let mut engine = self.take_engine()?;
-        let added = self.add(&mut engine, view, rows, threads);
+        let engine = self.take_engine()?;
+        let added = self.add(&engine, view, rows, threads);
         let removed = added.map(|()| self.publish(&engine, view, rows, graph));
         self.engine = Some(engine);
         removed
     }
 
-    fn add(&mut self, engine: &mut Index, view: &View, rows: &[usize], threads: usize) -> Result<(), IndexError> {
-        if let Some(compared) = self.compared.upgrade() {
-            *compared.write() = view.clone();
-        } else {
-            let compared = Arc::new(RwLock::new(view.clone()));
-            self.compared = Arc::downgrade(&compared);
-            compare_rows_of(compared, engine)?;
-        }
+    fn add(&self, engine: &Index, view: &View, rows: &[usize], threads: usize) -> Result<(), IndexError> {
         // The noise in the scores of codes hides what more candidates would gain.
         engine.change_expansion_add(self.config.expansion_add.div_ceil(if view.quantiser().is_some() { 2 } else { 1 }));
         let need = engine.size() + rows.len();
@@ -129,7 +126,13 @@ impl Builder {
             let item: Item = (*row as u32).to_le_bytes().map(u8::cast_signed);
             if engine.contains(*row as u64) { Ok(()) } else { engine.add(*row as u64, &item).map_err(engine_error) }
         };
-        in_parallel(rows, threads, |rows| rows.iter().try_for_each(add)).map(drop)
+        let add_all = |rows: &[usize]| {
+            COMPARED.set(Some(view.clone()));
+            let added = rows.iter().try_for_each(add);
+            COMPARED.set(None);
+            added
+        };
+        in_parallel(rows, threads, add_all).map(drop)
     }
 
     /// Copies the changed links: those of the new rows and of their neighbours.
@@ -175,12 +178,13 @@ impl Builder {
     }
 }
 
-/// Sets a metric that compares the rows of two items. `view` must have all rows that the engine has or gets.
+/// Sets a metric that compares two of the [`COMPARED`] rows.
 #[allow(unsafe_code)]
-fn compare_rows_of(view: Arc<RwLock<View>>, index: &mut Index) -> Result<(), IndexError> {
+fn set_metric(index: &mut Index) -> Result<(), IndexError> {
     // SAFETY: the engine calls the metric with pointers to two of its items.
     let row = |at: *const i8| u32::from_le_bytes(unsafe { at.cast::<Item>().read() }.map(i8::cast_unsigned)) as usize;
-    i8::change_metric(index, Box::new(move |a, b| 1.0 - view.read().dot_of_rows(row(a), row(b)))).map_err(engine_error)
+    let dot = move |a, b| COMPARED.with_borrow(|view| view.as_ref().map_or(0.0, |view| view.dot_of_rows(a, b)));
+    i8::change_metric(index, Box::new(move |a, b| 1.0 - dot(row(a), row(b)))).map_err(engine_error)
 }
 
 fn file_of(engine: &Index) -> Result<Vec<u8>, IndexError> {
