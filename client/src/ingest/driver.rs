@@ -18,6 +18,9 @@ use crate::error::{ClientError, Origin, TransportFailure};
 use crate::images::PutOutcome;
 use crate::retry::wait_before_retry;
 
+/// Longest wait for the server to end a stream that has no more images.
+const CLOSING: Duration = Duration::from_secs(1);
+
 pub(super) struct Driver {
     omma: Omma,
     collection: String,
@@ -122,6 +125,9 @@ impl Driver {
                 () = tokio::time::sleep_until(silence_at), if !self.window.is_empty() => return Err(self.no_answer()),
             }
         }
+        // All images are answered. But the server counts a call as failed if its client leaves before its end.
+        drop(requests);
+        let _ = tokio::time::timeout(CLOSING, responses.message()).await;
         Ok(())
     }
 
