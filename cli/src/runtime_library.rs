@@ -13,8 +13,8 @@ pub(crate) async fn run(output: Output) -> Result<(), CliError> {
     output.result(|| serde_json::json!({ "path": path }), || path.display().to_string())
 }
 
-/// The library's path: the given one, that of the environment variable, that of the Python environment that contains
-/// this program, or the cached one, which is downloaded if missing.
+/// The library's path: the given one, that of the environment variable, the one that was installed with this
+/// program, or the cached one, which is downloaded if missing.
 pub(crate) async fn locate(given: Option<PathBuf>) -> Result<PathBuf, CliError> {
     let by_hand = given.or_else(|| std::env::var_os("OMMA_ONNXRUNTIME").filter(|v| !v.is_empty()).map(PathBuf::from));
     if let Some(path) = by_hand {
@@ -23,7 +23,10 @@ pub(crate) async fn locate(given: Option<PathBuf>) -> Result<PathBuf, CliError> 
             false => Err(CliError::Usage(format!("there is no ONNX Runtime library at {}", path.display()))),
         };
     }
-    if let Some(path) = std::env::current_exe().ok().as_deref().and_then(in_python_environment) {
+    // On macOS the program's path may be that of a link.
+    if let Ok(program) = std::env::current_exe().and_then(std::fs::canonicalize)
+        && let Some(path) = in_archive(&program).or_else(|| in_python_environment(&program))
+    {
         return Ok(path);
     }
     if !cache::onnxruntime().is_some_and(|path| path.is_file()) {
@@ -31,6 +34,11 @@ pub(crate) async fn locate(given: Option<PathBuf>) -> Result<PathBuf, CliError> 
     }
     let fetched = blocking("downloading the ONNX Runtime library", fetch::onnxruntime).await?;
     fetched.map_err(|e| CliError::Failed(e.to_string()))
+}
+
+/// Finds the library in `lib` of an unpacked release. `program` is its `bin/omma`.
+fn in_archive(program: &Path) -> Option<PathBuf> {
+    Some(program.parent()?.parent()?.join("lib").join(cache::onnxruntime_file_name())).filter(|path| path.is_file())
 }
 
 /// Finds the library of the Python package `onnxruntime`, which pip installs together with `omma`. `program` is

@@ -16,7 +16,15 @@ pub fn folder() -> Option<PathBuf> {
 /// Path of the ONNX Runtime library in the cache folder. `fetch` puts it there; it may not exist yet.
 pub fn onnxruntime() -> Option<PathBuf> {
     let version = format!("onnxruntime-{ONNXRUNTIME_VERSION}-{}", std::env::consts::ARCH);
-    Some(folder()?.join(version).join(format!("libonnxruntime.so.{ONNXRUNTIME_VERSION}")))
+    Some(folder()?.join(version).join(onnxruntime_file_name()))
+}
+
+/// Name of the library's file on this operating system.
+pub fn onnxruntime_file_name() -> String {
+    match std::env::consts::OS {
+        "macos" => format!("libonnxruntime.{ONNXRUNTIME_VERSION}.dylib"),
+        _ => format!("libonnxruntime.so.{ONNXRUNTIME_VERSION}"),
+    }
 }
 
 fn choose(own: Option<OsString>, xdg: Option<OsString>, home: Option<OsString>) -> Option<PathBuf> {

@@ -113,7 +113,7 @@ pub fn onnxruntime() -> Result<PathBuf, FetchError> {
     })?;
     let wheel = pypi_wheel(&pin)?;
     let folder = target.parent().ok_or_else(FetchError::no_cache_folder)?;
-    let library = format!("onnxruntime/capi/libonnxruntime.so.{}", cache::ONNXRUNTIME_VERSION);
+    let library = format!("onnxruntime/capi/{}", cache::onnxruntime_file_name());
     let notices = ["onnxruntime/LICENSE", "onnxruntime/ThirdPartyNotices.txt"];
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
     let (unpacking, flat) = (scratch(&cache)?, scratch(&cache)?);
@@ -146,6 +146,9 @@ fn onnxruntime_pin() -> Option<Pin> {
             "1a5c5a544b22f90859c88617ecb30e161ee3349fcc73878854f43d77f00558b5",
             &["manylinux_2_27_aarch64", "manylinux_2_28_aarch64"],
         )),
+        ("macos", "aarch64") => {
+            Some(pin("cad1c2b3f455c55678ab2a8caa51fb420c25e6e3cf10f4c23653cdabedc8de78", &["macosx_14_0_arm64"]))
+        }
         _ => None,
     }
 }

@@ -93,7 +93,7 @@ pub struct ShardArgs {
     #[arg(long, default_value_t = 75_000, value_name = "IMAGES")]
     pub max_unindexed: usize,
     /// Most memory of the whole process, indexes included, in MiB. Near it the node refuses new images. If left out: what its
-    /// container and its machine allow.
+    /// container and its machine allow. It has an effect only on Linux.
     #[arg(long, env = "OMMA_MAX_MEMORY_MIB", value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..1 << 40))]
     pub max_memory_mib: Option<u64>,
     /// Planned memory without the indexes, in MiB; at least 512. It sets the defaults for the caches, for decoding, for waiting

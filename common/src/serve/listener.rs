@@ -22,6 +22,8 @@ use crate::tls::{MaybeTlsStream, PeerConfigs, PeerKind, Reloadable};
 const AFTER_FAILURE: Duration = Duration::from_millis(50);
 /// Accepted connections that wait for the server.
 const READY: usize = 64;
+/// macOS has no hard limit of open files, but may refuse a soft limit above this.
+const MACOS_OPEN_MAX: u64 = 10_240;
 /// Limits log lines about failed handshakes.
 static FAILED: LogLimit = LogLimit::new();
 
@@ -62,7 +64,7 @@ pub fn listen(
 ) -> ReceiverStream<std::io::Result<Connection>> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     // If this fails, the limit stays as it was.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(MACOS_OPEN_MAX)), maximum });
     let (ready, connections) = mpsc::channel(READY);
     tokio::spawn(async move {
         tokio::select! {
