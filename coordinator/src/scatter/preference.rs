@@ -10,8 +10,8 @@ use omma_proto::internal::v1::GroupHits;
 
 use super::merge::EncodedQuery;
 
-/// Factor for the scores of images that are not preferred. Measured with names and colours of clothes
-/// (docs/quality.md): 0.3 to 0.6 are equally good. With higher values, more of the wanted things in other colours come
+/// Factor for the scores of images that are not preferred. Measured with names and colours of clothes:
+/// 0.3 to 0.6 are equally good. With higher values, more of the wanted things in other colours come
 /// before other things in this colour.
 const NON_PREFERRED_FACTOR: f32 = 0.6;
 

@@ -18,7 +18,7 @@ pub trait AllowList: Sync {
     fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64));
 }
 
-/// Cost of a search of the graph without a filter, in scanned rows. Measured; see `docs/performance.md`.
+/// Cost of a search of the graph without a filter, in scanned rows, as measured.
 const ROWS_PER_WALK: usize = 5_000;
 
 /// Limit of the rejected rows, per candidate, times `size / allowed`. Measured: 1 to 2 if the allowed rows are a random sample. With many

@@ -1,4 +1,4 @@
-//! Numbers for `docs/performance.md`: `OMMA_MEASURE=100000x256 cargo test --release … measure -- --ignored --nocapture`, or with
+//! Measures the index alone: `OMMA_MEASURE=100000x256 cargo test --release … measure -- --ignored --nocapture`, or with
 //! `OMMA_MEASURE=BASE.fvecs,QUERIES.fvecs` the vectors of `omma-bench write`. With `OMMA_MEASURE_CODES=1`, the index keeps codes.
 
 use std::time::Duration;
