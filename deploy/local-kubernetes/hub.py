@@ -1,4 +1,4 @@
-"""A mirror of the model hub with one model that `omma model get` has fetched. Usage: hub.py FOLDER CERTIFICATE KEY"""
+"""A mirror of the model hub, with the models that `omma model get` has fetched. Usage: hub.py MODELS CERTIFICATE KEY"""
 
 import http.server
 import json
@@ -6,24 +6,36 @@ import pathlib
 import ssl
 import sys
 
-folder = pathlib.Path(sys.argv[1])
-record = json.loads((folder / "omma-model.json").read_text())
-repository, commit = record["repository"], record["revision"]
-listing = [
-    {"type": "file", "path": name, "oid": digest.partition(":")[2], "size": (folder / name).stat().st_size}
-    for name, digest in record["files"].items()
-]
-answers = {f"/{repository}/resolve/{commit}/{name}": (folder / name).read_bytes() for name in record["files"]}
-answers[f"/api/models/{repository}/tree/{commit}"] = json.dumps(listing).encode()
+# By the path of their URL.
+files: dict[str, pathlib.Path] = {}
+listings: dict[str, bytes] = {}
+for path in pathlib.Path(sys.argv[1]).glob("*/*/omma-model.json"):
+    record, folder = json.loads(path.read_text()), path.parent
+    repository, commit = record["repository"], record["revision"]
+    files |= {f"/{repository}/resolve/{commit}/{name}": folder / name for name in record["files"]}
+    listing = [
+        {"type": "file", "path": name, "oid": digest.partition(":")[2], "size": (folder / name).stat().st_size}
+        for name, digest in record["files"].items()
+    ]
+    listings[f"/api/models/{repository}/tree/{commit}"] = json.dumps(listing).encode()
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        body = answers.get(self.path, b"")
-        self.send_response(200 if body else 404)
-        self.send_header("Content-Length", str(len(body)))
+        if self.path in files:
+            self.begin(files[self.path].stat().st_size)
+            with files[self.path].open("rb") as file:
+                self.connection.sendfile(file)
+        elif self.path in listings:
+            self.begin(len(listings[self.path]))
+            self.wfile.write(listings[self.path])
+        else:
+            self.send_error(404)
+
+    def begin(self, length: int) -> None:
+        self.send_response(200)
+        self.send_header("Content-Length", str(length))
         self.end_headers()
-        self.wfile.write(body)
 
 
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
