@@ -41,6 +41,8 @@ pub(super) enum BodyKind {
 pub(crate) struct Endpoint {
     /// The name of the operation; empty for that of the RPC.
     pub(super) name: &'static str,
+    /// What the operation does, if the RPC's comment does not fit it.
+    pub(super) description: Option<&'static str>,
     /// Whether the query string takes the fields of the RPC's request, besides [`COMMON_PARAMETERS`].
     pub(super) takes_fields: bool,
     /// A type with more parameters of the query string.
@@ -61,6 +63,7 @@ impl Endpoint {
         let (body, answer) = (BodyKind::Nothing, Some(SchemaGenerator::subschema_for::<A> as SchemaOf));
         Self {
             name,
+            description: None,
             takes_fields: false,
             more_parameters: None,
             takes_attributes: false,
@@ -69,6 +72,10 @@ impl Endpoint {
             answer,
             serve,
         }
+    }
+
+    pub(super) fn described(self, description: &'static str) -> Self {
+        Self { description: Some(description), ..self }
     }
 
     /// An RPC in its JSON form. The fields of the request that are not in the path or in headers are the query string of

@@ -203,7 +203,8 @@ struct PutImageResponse {
 }
 
 pub(crate) fn put() -> Endpoint {
-    let endpoint = Endpoint::new::<PutImageResponse>("PutImage", |call| Box::pin(serve_put(call)));
+    let endpoint = Endpoint::new::<PutImageResponse>("PutImage", |call| Box::pin(serve_put(call)))
+        .described("Stores one image, or replaces the one with its id.");
     Endpoint { takes_attributes: true, body: BodyKind::Picture(SchemaGenerator::subschema_for::<NewImage>), ..endpoint }
 }
 
@@ -248,6 +249,7 @@ async fn serve_put_many(call: Call) -> Answer {
 
 pub(crate) fn thumbnail() -> Endpoint {
     Endpoint { answer: None, ..Endpoint::new::<()>("GetThumbnail", |call| Box::pin(serve_thumbnail(call))) }
+        .described("Returns the thumbnail of an image, as a JPEG.")
 }
 
 async fn serve_thumbnail(call: Call) -> Answer {
@@ -262,6 +264,7 @@ async fn serve_thumbnail(call: Call) -> Answer {
 
 pub(crate) fn delete() -> Endpoint {
     Endpoint::new::<pb::DeleteImagesResponse>("DeleteImage", |call| Box::pin(serve_delete(call)))
+        .described("Deletes one image.")
 }
 
 async fn serve_delete(call: Call) -> Answer {

@@ -59,7 +59,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let error = json!({ JSON: { "schema": generator.subschema_for::<Error>() } });
     let mut operation = json!({
         "operationId": if endpoint.name.is_empty() { route.rpc.rsplit('/').next() } else { Some(endpoint.name) },
-        "description": route.description,
+        "description": endpoint.description.unwrap_or(route.description),
         "parameters": parameters(route, generator),
         "responses": {
             "200": { "description": "Done.", "content": answer },
