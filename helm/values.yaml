@@ -122,7 +122,8 @@ http:
   # Their port of the coordinators' service.
   # @schema {minimum: 1, maximum: 65535}
   port: 8080
-  # Host names of the Ingress, the route or your own proxy. The port also answers to the service's names and tls.extraNames.
+  # Host names of the Ingress, the route or your own proxy. The port also answers to the service's names, and to
+  # tls.extraNames that are not wildcards.
   # @schema {items: {type: string, pattern: "^[a-z0-9.-]+$"}}
   hosts: []
   # Other web sites whose pages may use the REST API, such as https://shop.example.com.
@@ -255,6 +256,7 @@ models:
 # Backups of all collections on a schedule, to a bucket or to a volume.
 backup:
   # Schedule in cron's format and in UTC, such as "0 3 * * *"; no backups if empty.
+  # @schema {pattern: "^(@.+|([^ ]+ +){4}[^ ]+)?$"}
   schedule: ""
   # Number of finished backups to keep.
   # @schema {minimum: 1}
@@ -262,7 +264,7 @@ backup:
   # Bucket for the backups, as s3://BUCKET/PREFIX.
   # @schema {pattern: "^(s3://.+)?$"}
   bucket: ""
-  # URL of the object store; Amazon's if empty.
+  # URL of the object store; Amazon's if empty. With http://, backups travel unencrypted.
   # @schema {pattern: "^(https?://.+)?$"}
   endpoint: ""
   # Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
@@ -283,6 +285,10 @@ cli:
   resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 1Gi}}
   # Additional environment variables, such as https_proxy. Downloads of models get them, too.
   extraEnv: []
+  # Priority class of the pods.
+  priorityClassName: ""
+  # Labels of the pods.
+  podLabels: {}
   # Annotations of the pods.
   podAnnotations: {}
   # Labels of nodes that the pods may run on.

@@ -1,5 +1,6 @@
 """Checks what the chart renders for different values."""
 
+import copy
 import json
 import re
 import shutil
@@ -114,6 +115,27 @@ def test_incomplete_secrets_are_refused(tmp_path):
         in_cluster(tmp_path, EXISTING, *whole, secret("keys", "keys"))
     with pytest.raises(Refused, match="The secret omma-tls-public has no ca.crt"):
         in_cluster(tmp_path, MATRIX["cert-manager, own issuer"], secret("omma-tls-public", "tls.crt", "tls.key"))
+
+
+def test_the_default_model_of_running_pods_cannot_change(tmp_path):
+    running = copy.deepcopy(shard({"models": {"default": "siglip2"}})) | {"status": {"readyReplicas": 3}}
+    running["metadata"]["annotations"] |= {"meta.helm.sh/release-name": "omma", "meta.helm.sh/release-namespace": "search"}
+    in_cluster(tmp_path, {"models": {"default": "/models/siglip2", "volume": {"emptyDir": {}}}}, running)
+    with pytest.raises(Refused, match="cannot change from siglip2"):
+        in_cluster(tmp_path, {"models": {"extra": ["dinov2-small"]}}, running)
+
+
+def test_common_labels_do_not_replace_the_charts_own():
+    for label in shard()["metadata"]["labels"]:
+        with pytest.raises(Refused, match="Remove it from commonLabels"):
+            render({"commonLabels": {label: "x"}})
+
+
+def test_backups_use_plaintext_only_if_their_endpoint_says_so():
+    for scheme in ("http", "https"):
+        backup = {"schedule": "@daily", "bucket": "s3://b", "endpoint": f"{scheme}://store:9000"}
+        [job] = [o for o in render({"backup": backup}) if o["kind"] == "CronJob"]
+        assert ("AWS_ALLOW_HTTP" in env_of(job)) == (scheme == "http")
 
 
 def test_plaintext_is_only_allowed_without_tls():

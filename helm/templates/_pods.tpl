@@ -30,7 +30,7 @@ priorityClassName: {{ . }}
 nodeSelector:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with concat .values.tolerations (.tolerations | default list) }}
+{{- with concat (.values.tolerations | default list) (.tolerations | default list) }}
 tolerations:
   {{- toYaml . | nindent 2 }}
 {{- end }}

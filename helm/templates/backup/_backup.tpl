@@ -22,6 +22,9 @@ containers:
       {{- include "omma.cliEnv" .root | nindent 6 }}
       {{- with $backup.endpoint }}
       - {name: AWS_ENDPOINT_URL_S3, value: {{ . | quote }}}
+      {{- if hasPrefix "http://" . }}
+      - {name: AWS_ALLOW_HTTP, value: "true"}
+      {{- end }}
       {{- end }}
     {{- with $backup.existingSecret }}
     envFrom:

@@ -42,7 +42,20 @@
 {{- end -}}
 {{- end -}}
 {{- include "omma.checkModelMemory" (dict "root" . "models" $all "known" $known) -}}
+{{- include "omma.checkDefaultModel" . -}}
 {{- end -}}
+
+{{/* A pod with another default model than the running ones would never become ready. The model's source may change. */}}
+{{- define "omma.checkDefaultModel" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "omma.shard" .) -}}
+{{- $first := dig "metadata" "annotations" "omma.io/default-model" "" $set -}}
+{{- $wanted := include "omma.defaultModelName" . -}}
+{{- if and $first (dig "status" "readyReplicas" 0 $set) (ne $first $wanted) -}}
+{{- fail (printf "models.default cannot change from %s to %s. Add other models to models.extra. If you have not changed it, look for a second `models:` in your values, which replaces the first." $first $wanted) -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "omma.defaultModelName" -}}{{ .Values.models.default | default "efficientnet-lite0" | base }}{{- end -}}
 
 {{/* A node gives its models half of --memory-limit-mib, which is a quarter of the pod's limit unless the user sets the flag. */}}
 {{- define "omma.checkModelMemory" -}}

@@ -7,6 +7,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "omma.shard" . }}
+  annotations:
+    omma.io/default-model: {{ include "omma.defaultModelName" . | quote }}
   labels:
     {{- include "omma.labels" $id | nindent 4 }}
 spec:

@@ -22,7 +22,7 @@ kind: Pod
 metadata:
   name: {{ $name }}
   labels:
-    {{- include "omma.labels" $id | nindent 4 }}
+    {{- merge (include "omma.labels" $id | fromYaml) (.Values.cli.podLabels | default dict) | toYaml | nindent 4 }}
   annotations:
     {{- include "omma.hook" (dict "on" "test" "weight" 0) | nindent 4 }}
     {{- with .Values.cli.podAnnotations }}
