@@ -16,7 +16,7 @@ use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print};
 use crate::{backup, demo, eval, processes, runtime_library};
 
-/// Omma finds the images that look most like a given picture.
+/// Omma finds pictures by a sentence, by another picture, or by a detail.
 ///
 /// `omma serve` runs it on this machine; `omma demo` shows what a cluster can do.
 #[derive(Debug, Parser)]

@@ -46,8 +46,12 @@ pub(crate) struct BackupArgs {
     ///
     /// Only backups count that --keep made of the same collection, or with --all, in the same cluster. Unfinished ones are
     /// deleted when nothing was written to them for a day.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = parse_keep)]
     keep: Option<NonZeroUsize>,
+}
+
+fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse().map_err(|_| "give a whole number of at least 1")
 }
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
