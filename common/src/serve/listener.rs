@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustls::ServerConfig;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
@@ -22,6 +23,8 @@ use crate::tls::{MaybeTlsStream, PeerConfigs, PeerKind, Reloadable};
 const AFTER_FAILURE: Duration = Duration::from_millis(50);
 /// Accepted connections that wait for the server.
 const READY: usize = 64;
+/// The name of HTTP/1.1 in a TLS handshake (ALPN).
+const HTTP_1: &[u8] = b"http/1.1";
 /// macOS has no hard limit of open files, but may refuse a soft limit above this.
 const MACOS_OPEN_MAX: u64 = 10_240;
 /// Limits log lines about failed handshakes.
@@ -47,7 +50,7 @@ impl Security {
             Self::Public(config) => Some(config.get()),
             Self::Web(config) => {
                 let mut config = ServerConfig::clone(&config.get());
-                config.alpn_protocols = vec![b"http/1.1".to_vec()];
+                config.alpn_protocols = vec![HTTP_1.to_vec()];
                 Some(Arc::new(config))
             }
             Self::Peers(configs) => Some(configs.get().server.clone()),
@@ -113,13 +116,19 @@ async fn accept(
 
 /// Does the TLS handshake, if TLS is on. Also returns the kind of process that the client's certificate names.
 async fn secure(
-    tcp: TcpStream,
+    mut tcp: TcpStream,
     address: SocketAddr,
     config: Option<Arc<ServerConfig>>,
     longest: Duration,
 ) -> Option<(MaybeTlsStream, Option<PeerKind>)> {
     let Some(config) = config else { return Some((Box::new(tcp), None)) };
-    let accepted = tokio::time::timeout(longest, TlsAcceptor::from(config).accept(tcp)).await;
+    let handshake = async {
+        if config.alpn_protocols == [HTTP_1] {
+            refuse_plain_http(&mut tcp).await?;
+        }
+        TlsAcceptor::from(config).accept(tcp).await
+    };
+    let accepted = tokio::time::timeout(longest, handshake).await;
     let stream = match accepted.unwrap_or_else(|late| Err(late.into())) {
         Ok(stream) => stream,
         Err(error) => {
@@ -132,4 +141,20 @@ async fn secure(
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let kind = certificate.and_then(PeerKind::of);
     Some((Box::new(stream), kind))
+}
+
+/// Fails if the client begins with an HTTP method in place of a handshake, and tells it so. Browsers cannot show a TLS alert there.
+async fn refuse_plain_http(tcp: &mut TcpStream) -> std::io::Result<()> {
+    const ANSWER: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\nThis port has TLS: use https://\n";
+    const MAX_DISCARDED_BYTES: u64 = 64 << 10;
+    let mut first = [0];
+    tcp.peek(&mut first).await?;
+    if !first[0].is_ascii_uppercase() {
+        return Ok(());
+    }
+    tcp.write_all(ANSWER).await?;
+    tcp.shutdown().await?;
+    // Closing with unread bytes would reset the connection, and the client might lose the answer.
+    tokio::io::copy(&mut tcp.take(MAX_DISCARDED_BYTES), &mut tokio::io::sink()).await?;
+    Err(std::io::Error::other("the client sent plain HTTP"))
 }

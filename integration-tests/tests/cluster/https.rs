@@ -16,8 +16,7 @@ async fn page_and_rest_have_the_certificate_and_keys_of_the_public_port() -> Res
         ("https", "/", "", "200"),
         ("https", "/v1/collections", secured.key(), "200"),
         ("https", "/v1/collections", "wrong", "401"),
-        // No answer at all.
-        ("http", "/v1/collections", secured.key(), "000"),
+        ("http", "/v1/collections", secured.key(), "400"),
     ] {
         let mut curl = Command::new("curl");
         curl.args(["--noproxy", "*", "--max-time", "60", "--output", "/dev/null", "--write-out", "%{http_code}"]);
