@@ -10,8 +10,9 @@ from conftest import CHART, CONNECTED, OFFLINE, ROOT, Refused, egress_ports, env
 
 
 def test_the_chart_knows_every_recommended_model():
-    names = re.findall(r'^ +name: "(.+)",$', (ROOT / "common/src/models.rs").read_text(), re.MULTILINE)
-    assert names == list(yaml.safe_load((CHART / "files/models.yaml").read_text()))
+    sizes = re.findall(r' name: "(.+?)",.+? megabytes: (\d+),', (ROOT / "common/src/models.rs").read_text(), re.DOTALL)
+    known = yaml.safe_load((CHART / "files/models.yaml").read_text())
+    assert sizes == [(name, str(model["megabytes"])) for name, model in known.items()]
 
 
 def test_the_default_model_is_fetched_to_the_disk_without_a_key():
@@ -62,6 +63,13 @@ def test_too_little_memory_is_refused_with_the_limit_that_is_enough(models, shar
     with pytest.raises(Refused, match=f"Raise shard.resources.limits.memory to at least {mib}Mi"):
         with_limit(mib - 1)
     with_limit(mib)
+
+
+def test_too_small_a_disk_is_refused_with_the_size_that_is_enough():
+    models = {"default": "siglip2", "extra": ["dinov2-small"]}
+    with pytest.raises(Refused, match="Raise shard.persistence.size to at least 2571Mi"):
+        render({"models": models, "shard": {"persistence": {"size": "2570Mi"}}})
+    render({"models": models, "shard": {"persistence": {"size": "2571Mi"}}})
 
 
 def test_a_memory_limit_of_the_user_counts():

@@ -42,6 +42,7 @@
 {{- end -}}
 {{- end -}}
 {{- include "omma.checkModelMemory" (dict "root" . "models" $all "known" $known) -}}
+{{- include "omma.checkModelDisk" (dict "root" . "models" $all "known" $known) -}}
 {{- include "omma.checkDefaultModel" . -}}
 {{- end -}}
 
@@ -70,6 +71,17 @@
 {{- if and $planned (gt (mul $needed 2) $planned) -}}
 {{- $advice := ternary (printf "shard.resources.limits.memory to at least %dMi" (mul $needed 4)) (printf "--memory-limit-mib to at least %d" (mul $needed 2)) (empty $own) -}}
 {{- fail (printf "The models (%s) need %d MiB of memory, but a shard node has %d MiB for models. Raise %s." (join ", " .models) $needed (div $planned 2) $advice) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Every shard pod keeps the files of the models that it has not mounted, and needs a GiB for its logs and first pictures. */}}
+{{- define "omma.checkModelDisk" -}}
+{{- $megabytes := 0 -}}
+{{- range .models -}}{{- $megabytes = add $megabytes (dig . "megabytes" 0 $.known) -}}{{- end -}}
+{{- $needed := printf "%dM" $megabytes | include "omma.mebibytes" | add 1024 -}}
+{{- $size := .root.Values.shard.persistence.size -}}
+{{- if and $megabytes (lt (include "omma.mebibytes" $size | int64) $needed) -}}
+{{- fail (printf "The models (%s) take %d MB of each disk, which has %s. Raise shard.persistence.size to at least %dMi, plus what your pictures need." (join ", " .models) $megabytes $size $needed) -}}
 {{- end -}}
 {{- end -}}
 
