@@ -1,5 +1,7 @@
 //! The client handle. Makes calls with a deadline, retries and size limits.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
@@ -31,7 +33,7 @@ use crate::session::Session;
 pub(crate) struct Settings {
     pub(crate) timeout: Duration,
     pub(crate) tries: u32,
-    /// Whether a server that cannot be reached is asked again until the deadline, whatever `tries` says.
+    /// Whether a server that cannot be reached any more is asked again until the deadline, whatever `tries` says.
     pub(crate) waits_for_restart: bool,
     pub(crate) max_message_bytes: usize,
 }
@@ -58,6 +60,8 @@ pub struct Omma {
     link: AuthenticatedChannel,
     settings: Settings,
     session: Option<Session>,
+    /// Until a call has succeeded, a wrong endpoint is more likely than a restart.
+    has_succeeded: Arc<AtomicBool>,
 }
 
 impl Omma {
@@ -72,7 +76,8 @@ impl Omma {
     }
 
     pub(crate) fn over(channel: Channel, credentials: Credentials, settings: Settings) -> Self {
-        Self { link: InterceptedService::new(channel, credentials), settings, session: None }
+        let link = InterceptedService::new(channel, credentials);
+        Self { link, settings, session: None, has_succeeded: Arc::default() }
     }
 
     /// A handle whose reads with `Consistency::Session` see the writes of all handles with the same session.
@@ -171,6 +176,7 @@ impl Omma {
     {
         let span = tracing::info_span!("call", otel.name = rpc, otel.kind = "client");
         let Settings { timeout, tries: most_tries, waits_for_restart, .. } = self.settings;
+        let waits_for_restart = waits_for_restart && self.has_succeeded.load(Ordering::Relaxed);
         let repeated = async move {
             let deadline = Deadline::after(timeout);
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
@@ -179,7 +185,10 @@ impl Omma {
                 tries += 1;
                 let sent = send(deadline.request(message.clone()));
                 let error = match tokio::time::timeout_at(deadline.instant(), sent).await {
-                    Ok(Ok(response)) => return Ok(response.into_inner()),
+                    Ok(Ok(response)) => {
+                        self.has_succeeded.store(true, Ordering::Relaxed);
+                        return Ok(response.into_inner());
+                    }
                     Ok(Err(status)) => Some(ClientError::from(status)).filter(|error| !error.is_timeout()),
                     Err(_) => None,
                 };

@@ -70,7 +70,7 @@ impl Builder {
     }
 
     /// Most retries of a call; 7 by default, 0 for none. A busy server is asked again until the time limit, unless this
-    /// is 0. Unless this is called, so is a server that was connected and cannot be reached any more: it may be restarting.
+    /// is 0. Unless this is called, so is a server that has answered and cannot be reached any more: it may be restarting.
     pub fn retries(mut self, retries: u32) -> Self {
         self.settings.tries = retries.saturating_add(1);
         self.settings.waits_for_restart = false;
@@ -97,9 +97,7 @@ impl Builder {
     /// Connects with the first call. Fails only if the endpoint is not a valid URI.
     pub fn connect_lazily(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
-        // There may never have been a server at this endpoint.
-        let settings = Settings { waits_for_restart: false, ..self.settings };
-        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), self.credentials()?, settings))
+        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), self.credentials()?, self.settings))
     }
 
     fn credentials(&self) -> Result<Credentials, ClientError> {
@@ -181,6 +179,23 @@ mod tests {
         let text = Omma::connect(format!("https://{address}")).await.err().unwrap().to_string();
         assert!(text.contains("no TLS") && text.contains("--ca"), "{text}");
         hangs_up.abort();
+    }
+
+    #[tokio::test]
+    async fn only_a_server_that_has_answered_is_awaited() {
+        let omma = Omma::builder("127.0.0.1:1").timeout(Duration::from_secs(600)).connect_lazily().unwrap();
+        let call = async |failures: u32| {
+            let tries = std::cell::Cell::new(0);
+            let broken = || tonic::Status::from_error(Box::new(std::io::Error::other("reset")));
+            let send = |_| {
+                let fails = tries.replace(tries.get() + 1) < failures;
+                std::future::ready(if fails { Err(broken()) } else { Ok(tonic::Response::new(())) })
+            };
+            omma.call("Test", (), send).await
+        };
+        assert!(call(8).await.unwrap_err().to_string().contains("https://"));
+        call(0).await.unwrap();
+        call(8).await.unwrap();
     }
 
     #[tokio::test]
