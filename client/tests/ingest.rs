@@ -56,6 +56,7 @@ async fn every_image_has_one_outcome() {
         }
     }
     assert_eq!(server.state.lock().store.count(), 299);
+    assert_eq!(server.state.lock().streams_finished, 1, "a server would count the call as cancelled");
 }
 
 #[tokio::test]

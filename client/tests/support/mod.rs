@@ -58,8 +58,10 @@ pub struct State {
     pub has_stalled: bool,
     /// Ids of batch_get_images.
     pub looked_up: usize,
-    /// Most ingested images that were unanswered at once.
+    /// Ingest streams that began.
     pub streams_opened: usize,
+    /// Ingest streams whose client still listened after its last image.
+    pub streams_finished: usize,
     /// `grpc-timeout` of the last search.
     pub last_timeout: Option<String>,
     /// The node that is being drained, and whether it is drained.

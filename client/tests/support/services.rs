@@ -219,6 +219,7 @@ impl ImageService for Shared {
                 }
                 next = requests.message().await.ok().flatten();
             }
+            shared.lock().streams_finished += usize::from(!responses.is_closed());
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
