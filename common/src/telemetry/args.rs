@@ -84,7 +84,8 @@ impl TelemetryArgs {
         let plain = tracing_subscriber::fmt::layer()
             .with_ansi(std::io::stderr().is_terminal())
             .with_writer(std::io::stderr.with_filter(is_written));
-        let logs = if self.log_json { plain.json().boxed() } else { plain.boxed() };
+        // The list of spans ends with the current one.
+        let logs = if self.log_json { plain.json().with_current_span(false).boxed() } else { plain.boxed() };
         let mut layers = vec![logs.with_filter(filter).boxed()];
 
         let endpoint = self.otlp_endpoint.clone().or_else(|| std::env::var(STANDARD_ENDPOINT).ok());
