@@ -187,7 +187,12 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
 /// The completion script. It is not written to standard output directly, where the generator would panic at a closed pipe.
 fn completions(shell: Shell) -> String {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "omma", &mut script);
+    let mut command = Cli::command()
+        .mut_subcommand("shard", |_| hide_client_flags(processes::ShardCommand::command().name("shard")))
+        .mut_subcommand("coordinator", |_| {
+            hide_client_flags(processes::CoordinatorCommand::command().name("coordinator"))
+        });
+    clap_complete::generate(shell, &mut command, "omma", &mut script);
     String::from_utf8_lossy(&script).into_owned()
 }
 
@@ -247,7 +252,11 @@ mod tests {
     fn bash_completes_commands_and_options() {
         let script = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&script, completions(Shell::Bash)).unwrap();
-        for (command, begun, whole) in [("collection", "add-m", "add-model"), ("search", "--only", "--only-alike")] {
+        for (command, begun, whole) in [
+            ("collection", "add-m", "add-model"),
+            ("search", "--only", "--only-alike"),
+            ("shard", "--adv", "--advertise"),
+        ] {
             let press_tab = r#". "$0"; COMP_WORDS=(omma $1 $2) COMP_CWORD=2; _omma omma $2 $1; echo "${COMPREPLY[@]}""#;
             let mut bash = std::process::Command::new("bash");
             let output = bash.args(["-c", press_tab]).arg(script.path()).args([command, begun]).output().unwrap();

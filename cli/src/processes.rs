@@ -57,7 +57,7 @@ pub(crate) fn given<T: AsRef<OsStr>>(flags: &[(&str, &Option<T>)]) -> Vec<OsStri
 /// Runs a shard node: stores and replicates images, searches them, and turns pictures into embeddings.
 #[derive(Debug, Parser)]
 #[command(name = "omma shard", version)]
-struct ShardCommand {
+pub(crate) struct ShardCommand {
     #[command(flatten)]
     shard: omma_shard::ShardArgs,
     /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
@@ -70,7 +70,7 @@ struct ShardCommand {
 /// Runs a coordinator: serves the public API of a cluster of shard nodes.
 #[derive(Debug, Parser)]
 #[command(name = "omma coordinator", version)]
-struct CoordinatorCommand {
+pub(crate) struct CoordinatorCommand {
     #[command(flatten)]
     args: omma_coordinator::Args,
     /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
