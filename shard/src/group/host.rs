@@ -9,7 +9,6 @@ use omma_common::error::Reason;
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::tls::Dialer;
 use openraft::LogIdOptionExt;
-use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -21,10 +20,10 @@ use super::proposals::Proposals;
 use super::replica::{Inner, Replica};
 use super::state_machine::StateMachine;
 use super::state_machine_adapter::StateMachineAdapter;
-use super::status::group_state;
 use super::storage::log_db::LogDb;
 use super::storage::log_store::LogStore;
 use super::storage::purging::{SnapshotTransfers, purge_log};
+use super::ticks::tick_unless_alone;
 use super::timings::RaftTimings;
 use super::types::Raft;
 use super::vote_blackout;
@@ -118,7 +117,7 @@ impl GroupHost {
         }
         let (timings, disk_space) = (self.timings.clone(), self.disk_space.clone());
         tokio::spawn(purge_log(group, raft.clone(), state.clone(), self.log.log.clone(), sending, timings, disk_space));
-        tokio::spawn(tick_unless_alone(group, raft.clone()));
+        tokio::spawn(tick_unless_alone(raft.clone()));
         Ok(Replica(Arc::new(Inner {
             group,
             proposals: Proposals::start(raft.clone(), self.timings.heartbeat * 2),
@@ -212,14 +211,5 @@ impl GroupHost {
         let replicas: Vec<Replica> = self.running.lock().drain().map(|(_, replica)| replica).collect();
         join_all(replicas.iter().map(Replica::stop)).await;
         self.log.close().await;
-    }
-}
-
-/// openraft ticks fifty times a second, only for elections and heartbeats. A group with one member needs neither.
-async fn tick_unless_alone(group: GroupId, raft: Raft) {
-    let mut metrics = raft.metrics();
-    while metrics.changed().await.is_ok() {
-        let alone = group_state(group, &metrics.borrow_watched()).leads_alone();
-        raft.runtime_config().tick(!alone);
     }
 }

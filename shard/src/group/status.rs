@@ -42,13 +42,6 @@ pub struct GroupState {
 const MAX_UNKNOWN_LAG: u64 = 1_000_000;
 
 impl GroupState {
-    /// Whether this replica leads and is the group's only member. Then nobody needs its heartbeats, and nobody else can be
-    /// elected.
-    pub(super) fn leads_alone(&self) -> bool {
-        let is_only_voter = self.leader.is_some_and(|me| self.voters == [me]);
-        self.role == Role::Leader && is_only_voter && self.learners.is_empty()
-    }
-
     /// The newest index that this replica knows of.
     pub(super) fn newest(&self) -> u64 {
         self.last_log.max(self.committed)
@@ -109,35 +102,6 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_single_member_leads_alone() {
-        let state = |role, leader, voters: &[NodeId], learners: &[NodeId]| GroupState {
-            group: 2,
-            role,
-            term: 1,
-            leader,
-            last_log: 0,
-            committed: 0,
-            applied: 0,
-            voters: voters.to_vec(),
-            learners: learners.to_vec(),
-            members_index: 0,
-            members_committed: true,
-            joint: false,
-        };
-        assert!(state(Role::Leader, Some(1), &[1], &[]).leads_alone());
-        for (role, leader, voters, learners) in [
-            (Role::Candidate, None, vec![1], vec![]),
-            (Role::Follower, Some(1), vec![1], vec![]),
-            (Role::Leader, Some(1), vec![1, 2], vec![]),
-            (Role::Leader, Some(1), vec![1], vec![2]),
-            // It has voted itself out, and leads until that is committed.
-            (Role::Leader, Some(1), vec![2], vec![]),
-        ] {
-            assert!(!state(role, leader, &voters, &learners).leads_alone(), "{role:?} {voters:?} {learners:?}");
-        }
-    }
 
     #[test]
     fn only_impossible_indexes_are_refused() {
