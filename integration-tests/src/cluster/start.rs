@@ -1,10 +1,12 @@
 //! Starts the processes of a test cluster.
 
+use std::cell::Cell;
 use std::path::Path;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::Result;
-use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
 use super::{Cluster, ClusterOptions, ClusterPaths, Coordinator, Shard};
 use crate::folders::{binary, target_folder};
@@ -33,13 +35,27 @@ impl Cluster {
     }
 
     /// The cluster that all tests without faults share: three nodes, three groups, replication three. Each test uses its own
-    /// collections.
+    /// collections. It stops when the last test that has asked for it ends, because even an idle one takes half a core without
+    /// optimisation.
     ///
     /// # Errors
     /// Like [`Cluster::start`].
-    pub async fn shared() -> Result<&'static Self> {
-        static SHARED: OnceCell<Cluster> = OnceCell::const_new();
-        SHARED.get_or_try_init(|| Self::ready(ClusterOptions::named("shared"), None)).await
+    pub async fn shared() -> Result<Arc<Self>> {
+        static SHARED: Mutex<(Weak<Cluster>, usize)> = Mutex::const_new((Weak::new(), 0));
+        // Each test has a thread of its own.
+        thread_local!(static OF_THIS_TEST: Cell<Option<Arc<Cluster>>> = const { Cell::new(None) });
+
+        let (running, starts) = &mut *SHARED.lock().await;
+        let cluster = match running.upgrade() {
+            Some(cluster) => cluster,
+            None => {
+                *starts += 1;
+                Arc::new(Self::ready(ClusterOptions::named(&format!("shared-{starts}")), None).await?)
+            }
+        };
+        *running = Arc::downgrade(&cluster);
+        OF_THIS_TEST.set(Some(Arc::clone(&cluster)));
+        Ok(cluster)
     }
 
     async fn ready(options: ClusterOptions, gate: Option<SemaphorePermit<'static>>) -> Result<Self> {
