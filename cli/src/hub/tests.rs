@@ -1,14 +1,17 @@
 //! Against a hub in this process.
 
+#[path = "../../common/src/http_client/test_server.rs"]
+mod test_server;
+
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 
 use serde_json::json;
 use tempfile::{TempDir, tempdir};
 
+use self::test_server::serve;
 use super::fake_hub::{COMMIT, FakeHub, Faults, Files, REPOSITORY, digest_of};
 use super::*;
-use crate::http_client::test_server::serve;
 
 const WEIGHTS: &str = "model.safetensors";
 

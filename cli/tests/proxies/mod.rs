@@ -1,8 +1,9 @@
 //! Every command that asks a web server follows the variables for proxies.
 
-use crate::{Place, finished, text};
+#[path = "../../common/src/http_client/test_server.rs"]
+mod test_server;
 
-use omma_cli_common::http_client::test_server;
+use crate::{Place, finished, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_asks_the_proxy_and_names_it() {

@@ -3,8 +3,8 @@
 mod address_space;
 mod proxies;
 mod redirect;
-#[cfg(any(test, feature = "test-server"))]
-pub mod test_server;
+#[cfg(test)]
+mod test_server;
 #[cfg(test)]
 mod tests;
 

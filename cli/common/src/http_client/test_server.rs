@@ -1,4 +1,4 @@
-//! A web server or proxy for tests.
+//! A web server or proxy for tests. Other crates include this file, because a feature would make cargo compile them twice.
 
 #![allow(clippy::unwrap_used, reason = "only tests use it")]
 
@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 
 /// Starts a server, and returns its URL. `answer` gets the target and the whole head of a request. It returns the status,
 /// with headers in further lines, and the body.
-pub async fn serve(mut answer: impl FnMut(&str, &str) -> (String, Vec<u8>) + Send + 'static) -> String {
+pub(crate) async fn serve(mut answer: impl FnMut(&str, &str) -> (String, Vec<u8>) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {

@@ -1,8 +1,11 @@
+#[path = "../../../../common/src/http_client/test_server.rs"]
+mod test_server;
+
 use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::{GzEncoder, ZlibEncoder};
-use omma_cli_common::http_client::{test_server, without_password};
+use omma_cli_common::http_client::without_password;
 
 use super::*;
 
