@@ -20,16 +20,6 @@ class Dataset:
         # All queries of the file; omma-bench reads 500 otherwise.
         return ["--vectors", self.base, "--query-vectors", self.queries, "--queries", 10**9]
 
-    def rounds(self, count):
-        """The same vectors, each time with another part of the queries."""
-        row = 4 + 4 * self.dimension
-        size = self.queries.stat().st_size // row // count * row
-        with open(self.queries, "rb") as file:
-            for i in range(count):
-                part = self.queries.with_suffix(f".{i}.fvecs")
-                part.write_bytes(file.read(size))
-                yield Dataset(self.name, self.base, part, self.count, self.dimension)
-
     def bare(self, *flags):
         """Runs the library alone on the same vectors."""
         return run(RELEASE / "examples/bare_usearch", self.base, self.queries, *flags)

@@ -1,9 +1,6 @@
-"""Writes growth and single writes to docs/performance.md, between two marks, and the other results to a report."""
-
-from .plot import panels
+"""Writes single writes to docs/performance.md, between two marks, and the other results to a report."""
 
 BEGIN, END = "<!-- measured: written by scripts/measure -->", "<!-- measured: end -->"
-PLOT = "performance-growth.svg"
 
 
 def table(headings, rows):
@@ -54,19 +51,6 @@ def proposals_section(found):
     )
 
 
-def growth_section(rows):
-    recalls = [r["search"]["recall"] for r in rows]
-    text = (
-        f"## Growth\n\nFrom {rows[0]['count']:,} to {rows[-1]['count']:,} embeddings of {rows[0]['dimension']} numbers, a search "
-        f"goes from {rows[0]['search']['cpu_ms']:.2f} to {rows[-1]['search']['cpu_ms']:.2f} ms of CPU time,\n"
-        f"at a recall@10 of {min(recalls):.3f} to {max(recalls):.3f}.\n\n"
-        f"![CPU time, latency and memory by the number of embeddings]({PLOT})\n"
-    )
-    if restart := rows[-1].get("restart"):
-        text += f"\nWith the most embeddings, the first answer came {restart['first_answer_seconds']:.1f} s after `kill -9`.\n"
-    return text
-
-
 def pictures_section(found):
     """One row per device and batch size, or an empty row if the device is missing."""
     rows = []
@@ -103,15 +87,6 @@ def benches_section(found):
     return text + table(["benchmark", "time", "batch"], rows)
 
 
-def growth_plot(rows):
-    each = lambda title, of: (title, [(r["count"], of(r)) for r in rows])
-    return panels([
-        each("CPU ms for a search", lambda r: r["search"]["cpu_ms"]),
-        each("99th percentile under load, ms", lambda r: r["search"]["p99_ms"]),
-        each("added memory, MB", lambda r: r["resident_bytes_each"] * r["count"] / 1e6),
-    ])
-
-
 def three_sections(found):
     return "\n".join(three_section(*dataset) for dataset in found.items())
 
@@ -124,10 +99,8 @@ def sections(results, **writers):
 def write(results, path, report):
     """Replaces the text between the marks in `path`, or appends them with the text. What only developers need goes to `report`."""
     report.write_text(sections(results, three=three_sections, pictures=pictures_section, benches=benches_section))
-    if "growth" in results:
-        (path.parent / PLOT).write_text(growth_plot(results["growth"]["found"]))
     text = path.read_text() if path.exists() else "# Performance\n"
     before, _, rest = text.partition(BEGIN)
     after = rest.partition(END)[2]
-    body = sections(results, growth=growth_section, proposals=proposals_section)
+    body = sections(results, proposals=proposals_section)
     path.write_text(f"{before.rstrip()}\n\n{BEGIN}\n\n{body}\n{END}\n\n{after.lstrip()}")

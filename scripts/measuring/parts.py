@@ -1,41 +1,33 @@
 """The parts of the measurement. Each is a generator, which yields its results again whenever there are more."""
 
-import contextlib
 import json
 import os
 import socket
 import subprocess
 import threading
 import time
-import urllib.request
 
-from .cluster import JEMALLOC, OMMA, RELEASE, ROOT, SETTLE, WORK, Cluster, run
-from .data import clustered
+from .cluster import OMMA, RELEASE, ROOT, SETTLE, WORK, Cluster, run
 
 # Default number of candidates that a search keeps (efSearch).
 DEFAULT_EF = 192
 CLIENTS = 4
 SETTLED = ["--settle", f"{SETTLE}s"]
 FSYNCS = ["omma_log_fsync_seconds_count", "omma_log_fsync_entries_sum"]
-INDEX = "omma_index_memory_bytes"
-# Restarts, and rounds of searches, of which the medians count.
-RESTARTS, GROWTH_ROUNDS = 7, 9
-GROWTH_QUERIES = 200_000
 BENCHES = ["encoder", "store", "proposals", "images", "index", "merge"]
 
 
-def ingest(cluster, dataset, *flags):
-    report = cluster.bench("ingest", *dataset.flags(), "--clients", CLIENTS, *SETTLED, *flags)
+def ingest(cluster, dataset):
+    report = cluster.bench("ingest", *dataset.flags(), "--clients", CLIENTS, *SETTLED)
     cluster.wait_idle()
     return report
 
 
-def search(cluster, dataset, seconds, recall=True):
+def search(cluster, dataset, seconds):
     words = [*dataset.flags(), "--clients", CLIENTS, "--lasts", f"{seconds}s"]
-    # To measure recall, the load generator first runs exact searches, which take longer than the load itself.
-    report = cluster.bench("search", *words, *([] if recall else ["--no-recall", "--warm-up", "0s"]))
+    report = cluster.bench("search", *words)
     return {
-        "recall": report["recall"]["mean"] if recall else None,
+        "recall": report["recall"]["mean"],
         "cpu_ms": report["server_cpu_milliseconds_each"],
         "per_second": report["images_per_second"],
     }
@@ -136,68 +128,6 @@ def round_trip_seconds(times=500):
         took.append(time.perf_counter() - begin)
     client.close()
     return median(took)
-
-
-def restart(cluster, dataset):
-    """Kills the only node and starts it again, several times. Returns the median time until the first answer, and the times of
-    its steps."""
-    times = [first_answer_seconds(cluster, dataset.dimension) for _ in range(RESTARTS)]
-    cluster.shards[0].kill()
-    steps = run("env", JEMALLOC, RELEASE / "examples/restart_cost", cluster.folder / "shard-0/state", 1)
-    return {"first_answer_seconds": median(times), "parts": steps.strip().splitlines()}
-
-
-def first_answer_seconds(cluster, dimension):
-    """The time from `kill -9` and a restart until the node answers a search."""
-    shard = cluster.shards[0]
-    shard.kill()
-    begin = time.monotonic()
-    shard.start()
-    query = json.dumps({"embedding": [1] + [0] * (dimension - 1), "k": 1}).encode()
-    request = urllib.request.Request(
-        f"http://{cluster.http}/v1/collections/bench/search", query, {"Content-Type": "application/json"}
-    )
-    while time.monotonic() - begin < 600:
-        try:
-            with urllib.request.urlopen(request, timeout=0.2) as answer:
-                assert json.load(answer)["hits"]
-                return time.monotonic() - begin
-        except OSError:
-            time.sleep(0.01)
-    raise SystemExit("no answer within ten minutes of a restart")
-
-
-def kept(cluster, dataset, settings):
-    """Memory, recall and CPU time of one new node that gets a dataset."""
-    empty = cluster.resident_bytes()
-    report = ingest(cluster, dataset, "--metric", INDEX)
-    return {
-        "count": dataset.count,
-        "dimension": dataset.dimension,
-        "ingest": costs(report),
-        "index_bytes_each": sum(server["metrics"].get(INDEX, 0) for server in report["servers"]) / dataset.count,
-        "resident_bytes_each": (cluster.resident_bytes() - empty) / dataset.count,
-        "search": search(cluster, dataset, settings.seconds),
-    }
-
-
-def growth(settings):
-    """Memory and CPU time of servers with more and more images."""
-    rows, running = [], []
-    with contextlib.ExitStack() as servers:
-        for count in settings.growth:
-            dataset, cluster = clustered(count, settings.growth_dimension, settings.queries), servers.enter_context(Cluster())
-            rows.append(kept(cluster, dataset, settings))
-            running.append((cluster, dataset))
-            yield rows
-        # Other queries in each round, so that no cache has their hits. In turn, because the speed of a machine changes within minutes.
-        rounds = clustered(1, settings.growth_dimension, GROWTH_QUERIES).rounds(GROWTH_ROUNDS)
-        of_all = lambda queries: [search(cluster, queries, settings.seconds, recall=False)["cpu_ms"] for cluster, _ in running]
-        for row, cpu_ms in zip(rows, zip(*map(of_all, rounds))):
-            row["search"]["cpu_ms"] = median(cpu_ms)
-        yield rows
-        rows[-1]["restart"] = restart(*running[-1])
-        yield rows
 
 
 def pictures(settings):
