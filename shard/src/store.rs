@@ -1,9 +1,11 @@
-//! The store of records: sorted tables, atomic batches, snapshots, and a flush that is a real fsync. Only this file names
+//! The store of records: sorted tables, atomic batches, snapshots, and a flush that is a real fsync. Only this module names
 //! fjall, an LSM tree.
 //!
 //! Applied batches survive the end of the process, flushed ones a crash of the machine. Batches of all tables reach the disk
 //! in the order in which they were applied. So after a crash the store is in a state that it had at some moment since the
 //! last flush.
+
+mod integrity;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -14,7 +16,6 @@ use std::sync::{Arc, OnceLock};
 use fjall::config::PartitioningPolicy;
 use fjall::util::prefix_to_range;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
-use xxhash_rust::xxh3::xxh3_128;
 
 /// A stored key or value; dereferences to bytes.
 pub use fjall::Slice as Value;
@@ -130,7 +131,7 @@ impl Store {
             let builder = Database::builder(path).worker_threads(WORKERS);
             builder.cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
         };
-        let opened = create_if_missing(path, open).and_then(|()| check_lists(path)).and_then(|()| open(path));
+        let opened = create_if_missing(path, open).and_then(|()| Ok(integrity::check(path)?)).and_then(|()| open(path));
         let database = opened.map_err(|error| match StoreError::of_engine(path, error) {
             // fjall creates all files and folders that it needs, so a missing one is damage.
             StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
@@ -207,25 +208,6 @@ fn create_if_missing(path: &Path, open: impl FnOnce(&Path) -> fjall::Result<Data
     drop(open(&new)?);
     std::fs::rename(&new, path)?;
     path.parent().map_or(Ok(()), |folder| std::fs::File::open(folder)?.sync_all())?;
-    Ok(())
-}
-
-/// Checks each table's list of its sorted files. fjall keeps the lists' checksums but never compares them: a flipped bit
-/// could remove records, or end every start in a panic. That cannot be caught, because fjall's cleanup panics, too.
-///
-/// No kill leaves a wrong checksum: fjall syncs a list before the file `current` names it, and never changes it after that.
-fn check_lists(path: &Path) -> fjall::Result<()> {
-    for table in std::fs::read_dir(path.join("keyspaces")).into_iter().flatten().flatten() {
-        // Missing files are left to fjall, which removes what remains of a table that was being created or dropped.
-        let Ok(current) = std::fs::read(table.path().join("current")) else { continue };
-        let Some((number, checksum)) = current.split_first_chunk::<8>() else { continue };
-        let list = table.path().join(format!("v{}", u64::from_le_bytes(*number)));
-        let Ok(bytes) = std::fs::read(&list) else { continue };
-        if checksum.first_chunk::<16>() != Some(&xxh3_128(&bytes).to_le_bytes()) {
-            let reason = format!("{} does not have the checksum that it was written with", list.display());
-            return Err(std::io::Error::new(ErrorKind::InvalidData, reason).into());
-        }
-    }
     Ok(())
 }
 

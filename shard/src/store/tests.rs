@@ -1,4 +1,5 @@
 mod damage;
+mod journals;
 mod kills;
 
 use std::ops::Bound;

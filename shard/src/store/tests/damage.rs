@@ -26,7 +26,7 @@ pub(super) fn copy(from: &Path, to: &Path) {
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// All entries of a store; an error if it is damaged.
-fn contents(folder: &Path) -> Result<Entries, StoreError> {
+pub(super) fn contents(folder: &Path) -> Result<Entries, StoreError> {
     let store = Store::open(folder, 4 << 20)?;
     entries(&store).inspect_err(|error| {
         assert!(store.fatal_error().is_some_and(|t| t.to_string() == error.to_string()), "{error}");
@@ -47,7 +47,7 @@ fn entries(store: &Store) -> Result<Entries, StoreError> {
 
 /// Leaves a store in `left` as a killed process does, half in sorted files and half in the journal; returns its contents
 /// after each change.
-fn leave_killed_store(dir: &Path) -> Vec<Entries> {
+pub(super) fn leave_killed_store(dir: &Path) -> Vec<Entries> {
     let (live, left) = (dir.join("live"), dir.join("left"));
     let store = Store::open(&live, 4 << 20).unwrap();
     let mut states = vec![Entries::new()];
