@@ -26,6 +26,8 @@ const MEMTABLE_BYTES: u64 = 16 << 20;
 const JOURNAL_BYTES: u64 = 128 << 20;
 /// fjall's threads. The first one passes compactions on, in a busy loop while all others compact: two threads would waste a core.
 const WORKERS: usize = 4;
+/// The store's own table, to which each start writes.
+const STARTS: &str = "starts";
 
 /// An error of the store. Flushed data are safe, unless the store is damaged.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -131,15 +133,20 @@ impl Store {
             let builder = Database::builder(path).worker_threads(WORKERS);
             builder.cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
         };
-        let opened = create_if_missing(path, open).and_then(|()| Ok(integrity::check(path)?)).and_then(|()| open(path));
-        let database = opened.map_err(|error| match StoreError::of_engine(path, error) {
-            // fjall creates all files and folders that it needs, so a missing one is damage.
-            StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
-                StoreError::Damaged { path, reason: "one of its files is missing".to_owned() }
-            }
-            StoreError::Io { path, source } => StoreError::Open { path, source },
-            known => known,
-        })?;
+        let opened =
+            create_if_missing(path, open).and_then(|()| Ok(integrity::check(path)?)).and_then(|()| match open(path) {
+                Err(fjall::Error::JournalRecovery(_)) if integrity::cut_at_hole(path)? => open(path),
+                opened => opened,
+            });
+        let database =
+            opened.and_then(skip_used_sequence_numbers).map_err(|error| match StoreError::of_engine(path, error) {
+                // fjall creates all files and folders that it needs, so a missing one is damage.
+                StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
+                    StoreError::Damaged { path, reason: "one of its files is missing".to_owned() }
+                }
+                StoreError::Io { path, source } => StoreError::Open { path, source },
+                known => known,
+            })?;
         Ok(Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() })))
     }
 
@@ -209,6 +216,16 @@ fn create_if_missing(path: &Path, open: impl FnOnce(&Path) -> fjall::Result<Data
     std::fs::rename(&new, path)?;
     path.parent().map_or(Ok(()), |folder| std::fs::File::open(folder)?.sync_all())?;
     Ok(())
+}
+
+/// fjall goes on counting from the newest entry of any table, and forgets the numbers with which it has created and dropped tables
+/// since. A new table that gets a dropped one's id would then seem older than that drop, and the next start would delete it.
+fn skip_used_sequence_numbers(database: Database) -> fjall::Result<Database> {
+    database.supervisor.seqno.fetch_max(database.seqno() + (1 << 32));
+    // The next start must count on from here, even if nothing else is written.
+    database.keyspace(STARTS, KeyspaceCreateOptions::default)?.insert("newest", "")?;
+    database.persist(PersistMode::SyncAll)?;
+    Ok(database)
 }
 
 /// Changes of one table that take effect together or not at all. The last change of a key counts.

@@ -1,17 +1,22 @@
-//! Finds the damage that fjall overlooks when it opens a store. It reads the files of the pinned version of fjall.
+//! Tells damage from torn writes where fjall does not. It reads the files of the pinned version of fjall.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, BufReader, ErrorKind, Read, Seek};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Buf;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 /// In a journal, a batch is a start, its items and an end. Each begins with its tag.
 const START: u8 = 1;
 const ITEM: u8 = 2;
 const END: u8 = 3;
+/// Size of a start, and of an end.
+const MARK_BYTES: usize = 13;
+/// The least that a disk writes whole or not at all.
+const SECTOR_BYTES: usize = 512;
 /// fjall panics at a higher sequence number.
 const MAX_SEQUENCE: u64 = i64::MAX as u64;
 
@@ -48,7 +53,7 @@ fn check_lists(path: &Path) -> io::Result<()> {
 ///
 /// No kill leaves a gap: fjall syncs a journal before it begins the next one.
 fn check_journals(path: &Path) -> io::Result<()> {
-    // The order holds only within a table, because a restart may give out the numbers of a dropped table again.
+    // The order holds only within a table, because fjall may give out the numbers of a dropped table again.
     let mut newest = HashMap::new();
     let mut torn: Option<&Path> = None;
     for file in journals(path)?.values() {
@@ -76,6 +81,31 @@ fn check_journals(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Cuts the newest journal off before its first batch with a wrong checksum, if that has a sector of zeros; returns whether it did.
+/// A power failure can leave any sector of what was not synced unwritten, but fjall only expects that of the last ones.
+pub(super) fn cut_at_hole(path: &Path) -> io::Result<bool> {
+    let Some((_, newest)) = journals(path)?.pop_last() else { return Ok(false) };
+    let mut journal = BufReader::new(File::options().read(true).write(true).open(newest)?);
+    let mut start = 0;
+    while next_batch(&mut journal).is_ok() {
+        let mut batch = vec![0; (journal.stream_position()? - start) as usize];
+        let file = journal.get_ref();
+        file.read_exact_at(&mut batch, start)?;
+        let (items, end) = batch[MARK_BYTES..].split_at(batch.len() - 2 * MARK_BYTES);
+        if !end[1..].starts_with(&xxh3_64(items).to_le_bytes()) {
+            let aligned = (start.next_multiple_of(SECTOR_BYTES as u64) - start) as usize;
+            let has_hole = batch.get(aligned..).unwrap_or_default().as_chunks().0.contains(&[0; SECTOR_BYTES]);
+            if has_hole {
+                tracing::warn!(store = %path.display(), "a torn write is removed from the journal, with all after it");
+                file.set_len(start).and_then(|()| file.sync_all())?;
+            }
+            return Ok(has_hole);
+        }
+        start += batch.len() as u64;
+    }
+    Ok(false)
+}
+
 /// The journals by their numbers; the last is the newest.
 fn journals(path: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
     let numbered = |file: PathBuf| Some((file.file_name()?.to_str()?.strip_suffix(".jnl")?.parse().ok()?, file));
@@ -93,7 +123,7 @@ fn has_more(journal: &mut BufReader<File>) -> io::Result<bool> {
 /// Reads the table and the sequence number of a batch. It skips keys and values, whose checksum fjall compares.
 fn next_batch(journal: &mut BufReader<File>) -> io::Result<(u64, u64)> {
     let invalid = || Err(ErrorKind::InvalidData.into());
-    let [START, start @ ..] = read::<13>(journal)? else { return invalid() };
+    let [START, start @ ..] = read::<MARK_BYTES>(journal)? else { return invalid() };
     let mut start = start.as_slice();
     let (items, sequence, mut table) = (start.get_u32_le(), start.get_u64_le(), 0);
     for _ in 0..items {
@@ -104,7 +134,7 @@ fn next_batch(journal: &mut BufReader<File>) -> io::Result<(u64, u64)> {
         let (key_bytes, _uncompressed, value_bytes) = (item.get_u16_le(), item.get_u32_le(), item.get_u32_le());
         journal.seek_relative(i64::from(key_bytes) + i64::from(value_bytes))?;
     }
-    let [END, .., b'F', b'J', b'L', 3] = read::<13>(journal)? else { return invalid() };
+    let [END, .., b'F', b'J', b'L', 3] = read::<MARK_BYTES>(journal)? else { return invalid() };
     Ok((table, sequence))
 }
 

@@ -1,6 +1,7 @@
 mod damage;
 mod journals;
 mod kills;
+mod tables;
 
 use std::ops::Bound;
 

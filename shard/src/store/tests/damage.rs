@@ -23,7 +23,7 @@ pub(super) fn copy(from: &Path, to: &Path) {
     }
 }
 
-type Entries = Vec<(Vec<u8>, Vec<u8>)>;
+pub(super) type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// All entries of a store; an error if it is damaged.
 pub(super) fn contents(folder: &Path) -> Result<Entries, StoreError> {

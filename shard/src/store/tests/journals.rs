@@ -1,49 +1,82 @@
-//! Flips the bits of journals that no checksum covers, which random flips rarely hit.
+//! Damages journals where random flips rarely hit, and tears them as a power failure can.
 
-use super::damage::{contents, copy, leave_killed_store};
+use super::damage::{Entries, contents, copy, leave_killed_store};
 use crate::store::*;
 
-/// Flips each bit, given as batch, offset from its start, and mask. An older journal has 16 batches, and a newer one 4.
-/// The store must report the damage, or have the same contents as without it.
+/// Further batches would overwrite what the older journal ends with, and so hide its loss.
+const BATCHES: usize = 20;
+const IN_OLDER_JOURNAL: usize = 16;
+
+/// A killed store with two journals.
+struct Journals {
+    dir: tempfile::TempDir,
+    /// Both journals, one after the other.
+    bytes: Vec<u8>,
+    /// Where each batch begins, and the contents before it.
+    starts: Vec<usize>,
+    states: Vec<Entries>,
+}
+
+impl Journals {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let states = leave_killed_store(dir.path());
+        let file = dir.path().join("left/0.jnl");
+        let mut bytes = std::fs::read(&file).unwrap();
+        std::fs::remove_file(file).unwrap();
+        // The store's own batch comes first.
+        let ends = (0..bytes.len()).filter(|&at| bytes[..at].ends_with(b"FJL\x03"));
+        let starts: Vec<_> = ends.take(BATCHES + 1).collect();
+        bytes.truncate(starts[BATCHES]);
+        Self { dir, bytes, starts, states }
+    }
+
+    fn contents_after(&self, change: impl FnOnce(&mut [u8])) -> Result<Entries, StoreError> {
+        let (tried, mut bytes) = (tempfile::tempdir().unwrap(), self.bytes.clone());
+        change(&mut bytes);
+        copy(&self.dir.path().join("left"), tried.path());
+        let (older, newer) = bytes.split_at(self.starts[IN_OLDER_JOURNAL]);
+        std::fs::write(tried.path().join("0.jnl"), [older, &[0; 100]].concat()).unwrap();
+        std::fs::write(tried.path().join("1.jnl"), newer).unwrap();
+        contents(tried.path())
+    }
+}
+
+/// Flips each bit, given as batch, offset from its start, and mask.
 fn assert_reported_or_harmless(flips: impl Iterator<Item = (usize, isize, u8)>) {
-    let dir = tempfile::tempdir().unwrap();
-    let states = leave_killed_store(dir.path());
-    let (left, tried) = (dir.path().join("left"), dir.path().join("tried"));
-    // This cuts off the journal's unused end.
-    contents(&left).unwrap();
-    let intact = std::fs::read(left.join("0.jnl")).unwrap();
-    let batch_bytes = intact.len() / (states.len() - 1);
-    let open_with = |journal: &[u8]| {
-        let _ = std::fs::remove_dir_all(&tried);
-        copy(&left, &tried);
-        let (older, newer) = journal.split_at(16 * batch_bytes);
-        std::fs::write(tried.join("0.jnl"), [older, &[0; 100]].concat()).unwrap();
-        std::fs::write(tried.join("1.jnl"), newer).unwrap();
-        contents(&tried)
-    };
-    // Later batches would overwrite what the older journal ends with, and so hide its loss.
-    let (intact, expected) = (&intact[..20 * batch_bytes], &states[20]);
-    assert!(open_with(intact).unwrap() == *expected);
+    let journals = Journals::new();
+    assert!(journals.contents_after(|_| {}).unwrap() == journals.states[BATCHES]);
     for flip @ (batch, offset, mask) in flips {
-        let mut journal = intact.to_vec();
-        journal[(batch * batch_bytes).strict_add_signed(offset)] ^= mask;
-        match open_with(&journal) {
-            Ok(found) => assert!(found == *expected, "{flip:?}: other contents"),
+        match journals.contents_after(|bytes| bytes[journals.starts[batch].strict_add_signed(offset)] ^= mask) {
+            Ok(found) => assert!(found == journals.states[BATCHES], "{flip:?}: other contents"),
             Err(error) => assert!(matches!(error, StoreError::Damaged { .. }), "{flip:?}: {error}"),
         }
     }
 }
 
 #[test]
+fn any_unwritten_sector_of_the_newest_journal_is_a_torn_write() {
+    let journals = Journals::new();
+    for at in (journals.starts[IN_OLDER_JOURNAL]..journals.starts[BATCHES - 1]).step_by(3 * 512) {
+        let found = journals.contents_after(|bytes| bytes[at..at + 512].fill(0)).unwrap();
+        assert!(found == journals.states[journals.starts.partition_point(|start| *start <= at) - 1], "at {at}");
+    }
+    let flipped = journals.contents_after(|bytes| bytes[journals.starts[BATCHES] - 100] ^= 1);
+    assert!(matches!(flipped, Err(StoreError::Damaged { .. })));
+}
+
+#[test]
 fn a_wrong_sequence_number_brings_back_no_old_values() {
-    let bits = [0, 1, 2, 3, 4, 5, 8, 63];
-    assert_reported_or_harmless((0..20).flat_map(|batch| bits.map(|bit| (batch, 5 + bit / 8, 1 << (bit % 8)))));
+    let bits = [0, 1, 2, 3, 4, 5, 8, 32, 63];
+    assert_reported_or_harmless((0..BATCHES).flat_map(|batch| bits.map(|bit| (batch, 5 + bit / 8, 1 << (bit % 8)))));
 }
 
 #[test]
 fn damage_in_an_older_journal_leaves_no_gap() {
     // These bytes are the end of a batch, the start of the next, and the head of its first item.
-    assert_reported_or_harmless((-13..13 + 21).flat_map(|offset| [1, 2, 0x80].map(|mask| (15, offset, mask))));
+    assert_reported_or_harmless(
+        (-13..13 + 21).flat_map(|offset| [1, 2, 0x80].map(|mask| (IN_OLDER_JOURNAL - 1, offset, mask))),
+    );
 }
 
 #[test]
