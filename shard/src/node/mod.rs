@@ -96,7 +96,7 @@ pub enum NodeError {
         "the data in {folder} are damaged ({reason}), and the cluster may not have everything without them ({why}). Bring \
          the other nodes up and start this one again. If there are no others, restore a backup into a new cluster \
          (omma restore). To give up what only this node has, move the folder away (mv {folder} {folder}.damaged) and start \
-         the node: it joins as a new one. To go on with what can be read, remove {folder}/damaged.json and start it"
+         the node: it joins as a new one. If {folder}/damaged.json exists, you can remove it to go on with what can be read"
     )]
     OnlyCopy {
         /// The data folder.
