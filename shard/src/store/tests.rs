@@ -21,7 +21,9 @@ fn keys(entries: impl Iterator<Item = Result<(Value, Value), StoreError>>) -> Ve
 pub(crate) fn most_versions(folder: &Path) -> usize {
     let entries = |folder: &Path| std::fs::read_dir(folder).unwrap().flatten();
     let is_version = |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with('v');
-    entries(&folder.join("keyspaces")).map(|table| entries(&table.path()).filter(is_version).count()).max().unwrap()
+    // The first is fjall's own list of tables, which gains versions with each table, and has no memtables.
+    let tables = entries(&folder.join("keyspaces")).filter(|table| table.file_name() != "0");
+    tables.map(|table| entries(&table.path()).filter(is_version).count()).max().unwrap()
 }
 
 #[test]
