@@ -1,4 +1,4 @@
-"""Writes single writes to docs/performance.md, between two marks, and the other results to a report."""
+"""Puts the figures of writes into docs/performance.md, between two marks, and the other results into a report."""
 
 BEGIN, END = "<!-- measured: written by scripts/measure -->", "<!-- measured: end -->"
 

@@ -133,20 +133,15 @@ impl Store {
             let builder = Database::builder(path).worker_threads(WORKERS);
             builder.cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
         };
-        let opened =
-            create_if_missing(path, open).and_then(|()| Ok(integrity::check(path)?)).and_then(|()| match open(path) {
-                Err(fjall::Error::JournalRecovery(_)) if integrity::cut_at_hole(path)? => open(path),
-                opened => opened,
-            });
-        let database =
-            opened.and_then(skip_used_sequence_numbers).map_err(|error| match StoreError::of_engine(path, error) {
-                // fjall creates all files and folders that it needs, so a missing one is damage.
-                StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
-                    StoreError::Damaged { path, reason: "one of its files is missing".to_owned() }
-                }
-                StoreError::Io { path, source } => StoreError::Open { path, source },
-                known => known,
-            })?;
+        let opened = create_if_missing(path, open).and_then(|()| recover(path, open));
+        let database = opened.map_err(|error| match StoreError::of_engine(path, error) {
+            // fjall creates all files and folders that it needs, so a missing one is damage.
+            StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
+                StoreError::Damaged { path, reason: "one of its files is missing".to_owned() }
+            }
+            StoreError::Io { path, source } => StoreError::Open { path, source },
+            known => known,
+        })?;
         Ok(Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() })))
     }
 
@@ -216,6 +211,16 @@ fn create_if_missing(path: &Path, open: impl FnOnce(&Path) -> fjall::Result<Data
     std::fs::rename(&new, path)?;
     path.parent().map_or(Ok(()), |folder| std::fs::File::open(folder)?.sync_all())?;
     Ok(())
+}
+
+/// Opens an existing store, and makes up for what fjall's own recovery lacks.
+fn recover(path: &Path, open: impl Fn(&Path) -> fjall::Result<Database>) -> fjall::Result<Database> {
+    integrity::check(path)?;
+    let database = match open(path) {
+        Err(fjall::Error::JournalRecovery(_)) if integrity::cut_at_hole(path)? => open(path)?,
+        opened => opened?,
+    };
+    skip_used_sequence_numbers(database)
 }
 
 /// fjall goes on counting from the newest entry of any table, and forgets the numbers with which it has created and dropped tables
