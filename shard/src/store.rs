@@ -6,6 +6,7 @@
 //! last flush.
 
 mod integrity;
+mod recovery;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 
 use fjall::config::PartitioningPolicy;
 use fjall::util::prefix_to_range;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, Readable, Snapshot};
 
 /// A stored key or value; dereferences to bytes.
 pub use fjall::Slice as Value;
@@ -26,8 +27,6 @@ const MEMTABLE_BYTES: u64 = 16 << 20;
 const JOURNAL_BYTES: u64 = 128 << 20;
 /// fjall's threads. The first one passes compactions on, in a busy loop while all others compact: two threads would waste a core.
 const WORKERS: usize = 4;
-/// The store's own table, to which each start writes.
-const STARTS: &str = "starts";
 
 /// An error of the store. Flushed data are safe, unless the store is damaged.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -133,7 +132,7 @@ impl Store {
             let builder = Database::builder(path).worker_threads(WORKERS);
             builder.cache_size(cache_bytes as u64).max_journaling_size(JOURNAL_BYTES).open()
         };
-        let opened = create_if_missing(path, open).and_then(|()| recover(path, open));
+        let opened = recovery::create_if_missing(path, open).and_then(|()| recovery::recover(path, open));
         let database = opened.map_err(|error| match StoreError::of_engine(path, error) {
             // fjall creates all files and folders that it needs, so a missing one is damage.
             StoreError::Io { path, source } if source.kind() == ErrorKind::NotFound => {
@@ -142,7 +141,14 @@ impl Store {
             StoreError::Io { path, source } => StoreError::Open { path, source },
             known => known,
         })?;
-        Ok(Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() })))
+        let store = Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() }));
+        let written = recovery::skip_used_sequence_numbers(path, &store.0.database);
+        if matches!(written, Err(fjall::Error::Poisoned)) {
+            // A compaction that was due may have met damage already.
+            store.check()?;
+        }
+        written.map_err(|error| StoreError::of_engine(path, error))?;
+        Ok(store)
     }
 
     /// The folder.
@@ -192,45 +198,8 @@ impl Store {
 
     /// Returns when all changes so far, in all tables, are on disk (fsync). A failed flush cannot be repeated.
     pub fn flush(&self) -> Result<(), StoreError> {
-        self.0.database.persist(PersistMode::SyncAll).map_err(|e| self.0.error(e))
+        recovery::flush(&self.0.path, &self.0.database).map_err(|e| self.0.error(e))
     }
-}
-
-/// Creates the store if its folder is missing or empty: under another name, which is then changed, because fjall cannot
-/// open a store whose creation was interrupted.
-fn create_if_missing(path: &Path, open: impl FnOnce(&Path) -> fjall::Result<Database>) -> fjall::Result<()> {
-    let is_missing = |error: std::io::Error| error.kind() == ErrorKind::NotFound;
-    if !std::fs::read_dir(path).map_or_else(is_missing, |mut entries| entries.next().is_none()) {
-        return Ok(());
-    }
-    let new = path.with_extension("new");
-    if new.exists() {
-        std::fs::remove_dir_all(&new)?;
-    }
-    drop(open(&new)?);
-    std::fs::rename(&new, path)?;
-    path.parent().map_or(Ok(()), |folder| std::fs::File::open(folder)?.sync_all())?;
-    Ok(())
-}
-
-/// Opens an existing store, and makes up for what fjall's own recovery lacks.
-fn recover(path: &Path, open: impl Fn(&Path) -> fjall::Result<Database>) -> fjall::Result<Database> {
-    integrity::check(path)?;
-    let database = match open(path) {
-        Err(fjall::Error::JournalRecovery(_)) if integrity::cut_at_hole(path)? => open(path)?,
-        opened => opened?,
-    };
-    skip_used_sequence_numbers(database)
-}
-
-/// fjall goes on counting from the newest entry of any table, and forgets the numbers with which it has created and dropped tables
-/// since. A new table that gets a dropped one's id would then seem older than that drop, and the next start would delete it.
-fn skip_used_sequence_numbers(database: Database) -> fjall::Result<Database> {
-    database.supervisor.seqno.fetch_max(database.seqno() + (1 << 32));
-    // The next start must count on from here, even if nothing else is written.
-    database.keyspace(STARTS, KeyspaceCreateOptions::default)?.insert("newest", "")?;
-    database.persist(PersistMode::SyncAll)?;
-    Ok(database)
 }
 
 /// Changes of one table that take effect together or not at all. The last change of a key counts.

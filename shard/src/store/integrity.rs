@@ -15,8 +15,6 @@ const ITEM: u8 = 2;
 const END: u8 = 3;
 /// Size of a start, and of an end.
 const MARK_BYTES: usize = 13;
-/// The least that a disk writes whole or not at all.
-const SECTOR_BYTES: usize = 512;
 /// fjall panics at a higher sequence number.
 const MAX_SEQUENCE: u64 = i64::MAX as u64;
 
@@ -56,7 +54,8 @@ fn check_journals(path: &Path) -> io::Result<()> {
     // The order holds only within a table, because fjall may give out the numbers of a dropped table again.
     let mut newest = HashMap::new();
     let mut torn: Option<&Path> = None;
-    for file in journals(path)?.values() {
+    let files = journals(path)?;
+    for (number, file) in &files {
         let mut journal = match File::open(file) {
             // Another process has the store open, which fjall will say.
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
@@ -77,29 +76,31 @@ fn check_journals(path: &Path) -> io::Result<()> {
                 return Err(damaged(file, "has changes that are out of order"));
             }
         }
+        if files.contains_key(&(number + 1)) && !is_rest_unused(&mut journal)? {
+            torn = Some(file);
+        }
     }
     Ok(())
 }
 
-/// Cuts the newest journal off before its first batch with a wrong checksum, if that has a sector of zeros; returns whether it did.
-/// A power failure can leave any sector of what was not synced unwritten, but fjall only expects that of the last ones.
-pub(super) fn cut_at_hole(path: &Path) -> io::Result<bool> {
+/// Cuts the newest journal off before its first batch with a wrong checksum, unless that was flushed; returns whether it did.
+/// A power failure can leave any part of what was not flushed unwritten, but fjall only expects that of the end.
+pub(super) fn cut_torn_write(path: &Path, first_unflushed: u64) -> io::Result<bool> {
     let Some((_, newest)) = journals(path)?.pop_last() else { return Ok(false) };
     let mut journal = BufReader::new(File::options().read(true).write(true).open(newest)?);
     let mut start = 0;
-    while next_batch(&mut journal).is_ok() {
+    while let Ok((_, sequence)) = next_batch(&mut journal) {
         let mut batch = vec![0; (journal.stream_position()? - start) as usize];
         let file = journal.get_ref();
         file.read_exact_at(&mut batch, start)?;
         let (items, end) = batch[MARK_BYTES..].split_at(batch.len() - 2 * MARK_BYTES);
         if !end[1..].starts_with(&xxh3_64(items).to_le_bytes()) {
-            let aligned = (start.next_multiple_of(SECTOR_BYTES as u64) - start) as usize;
-            let has_hole = batch.get(aligned..).unwrap_or_default().as_chunks().0.contains(&[0; SECTOR_BYTES]);
-            if has_hole {
+            let is_torn = sequence >= first_unflushed;
+            if is_torn {
                 tracing::warn!(store = %path.display(), "a torn write is removed from the journal, with all after it");
                 file.set_len(start).and_then(|()| file.sync_all())?;
             }
-            return Ok(has_hole);
+            return Ok(is_torn);
         }
         start += batch.len() as u64;
     }
@@ -118,6 +119,11 @@ fn has_more(journal: &mut BufReader<File>) -> io::Result<bool> {
     journal.by_ref().take(5).read_to_end(&mut next)?;
     journal.seek_relative(-(next.len() as i64))?;
     Ok(next.iter().any(|byte| *byte != 0))
+}
+
+/// Tells the unused end of a journal from a sector that has become zeros.
+fn is_rest_unused(journal: &mut BufReader<File>) -> io::Result<bool> {
+    Ok(journal.bytes().find(|byte| !matches!(byte, Ok(0))).transpose()?.is_none())
 }
 
 /// Reads the table and the sequence number of a batch. It skips keys and values, whose checksum fjall compares.

@@ -225,6 +225,12 @@ fn damage_that_only_a_merge_meets_is_found() {
     };
     assert!(matches!(closed, StoreError::Io { .. }), "{closed}");
     assert!(matches!(store.check(), Err(StoreError::Damaged { .. })));
+    drop((table, store));
+    // Each start begins that merge again, which races with the start's own write.
+    for _ in 0..30 {
+        let found = Store::open(&dir.path().join("left"), 4 << 20).and_then(|store| store.check());
+        assert!(matches!(found, Err(StoreError::Damaged { .. })), "{found:?}");
+    }
 }
 
 /// Otherwise a caller that collects a range would fill the memory with errors.

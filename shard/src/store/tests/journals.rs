@@ -1,5 +1,7 @@
 //! Damages journals where random flips rarely hit, and tears them as a power failure can.
 
+use std::os::unix::fs::FileExt;
+
 use super::damage::{Entries, contents, copy, leave_killed_store};
 use crate::store::*;
 
@@ -55,14 +57,42 @@ fn assert_reported_or_harmless(flips: impl Iterator<Item = (usize, isize, u8)>) 
 }
 
 #[test]
-fn any_unwritten_sector_of_the_newest_journal_is_a_torn_write() {
+fn any_hole_in_what_was_not_flushed_is_a_torn_write() {
     let journals = Journals::new();
-    for at in (journals.starts[IN_OLDER_JOURNAL]..journals.starts[BATCHES - 1]).step_by(3 * 512) {
-        let found = journals.contents_after(|bytes| bytes[at..at + 512].fill(0)).unwrap();
+    let unflushed = journals.starts[IN_OLDER_JOURNAL]..journals.starts[BATCHES - 1];
+    let first_sequence = &journals.bytes[unflushed.start..][5..13];
+    std::fs::write(journals.dir.path().join("left").join(recovery::FLUSHED), first_sequence).unwrap();
+    for (at, length) in unflushed.step_by(3 * 512).zip([512, 200].into_iter().cycle()) {
+        let found = journals.contents_after(|bytes| bytes[at..at + length].fill(0)).unwrap();
         assert!(found == journals.states[journals.starts.partition_point(|start| *start <= at) - 1], "at {at}");
     }
-    let flipped = journals.contents_after(|bytes| bytes[journals.starts[BATCHES] - 100] ^= 1);
-    assert!(matches!(flipped, Err(StoreError::Damaged { .. })));
+}
+
+#[test]
+fn a_hole_in_a_value_is_damage_from_the_moment_of_its_flush() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = super::open(&dir);
+    let with_hole = || {
+        let tried = tempfile::tempdir().unwrap();
+        copy(dir.path(), tried.path());
+        let journal = std::fs::File::options().write(true).open(tried.path().join("0.jnl")).unwrap();
+        journal.write_all_at(&[0; 512], 1024).unwrap();
+        contents(tried.path())
+    };
+    let table = store.table("a").unwrap();
+    store.flush().and_then(|()| table.insert("key", [7; 3000])).unwrap();
+    assert_eq!(with_hole().unwrap(), []);
+    store.flush().unwrap();
+    assert!(matches!(with_hole(), Err(StoreError::Damaged { .. })));
+}
+
+#[test]
+fn zeros_between_batches_are_not_the_end_of_an_older_journal() {
+    let journals = Journals::new();
+    for &at in [0].iter().chain(&journals.starts[..IN_OLDER_JOURNAL]) {
+        let found = journals.contents_after(|bytes| bytes[at..at + 512].fill(0));
+        assert!(matches!(found, Err(StoreError::Damaged { .. })), "at {at}");
+    }
 }
 
 #[test]

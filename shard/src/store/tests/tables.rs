@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::{STARTS, open};
+use super::open;
+use crate::store::recovery::STARTS;
 
 /// Most tables stay empty: no journal names them, so fjall gives their ids to others. `OMMA_SEED` repeats a run.
 #[test]
