@@ -1,11 +1,11 @@
-"""Checks that deploy/kind/try does not touch existing namespaces, with simulated versions of kubectl and helm."""
+"""Checks that deploy/kind/try fits the chart and spares existing namespaces, with simulated versions of kubectl and helm."""
 
 import os
 import shutil
 import subprocess
 
 import pytest
-from conftest import ROOT
+from conftest import ROOT, render
 
 pytestmark = pytest.mark.skipif(not shutil.which("jq"), reason="jq is not there")
 
@@ -44,3 +44,10 @@ def test_its_own_namespace_is_deleted_after_a_failure(tmp_path):
     _, asked = tried(tmp_path, {"kubectl-create": "", "kubectl-label": ""})
     assert any(" install omma " in line for line in asked) and not any(" test omma" in line for line in asked)
     assert "delete namespace omma-try" in asked[-1]
+
+
+def test_the_chart_accepts_its_values(tmp_path, monkeypatch):
+    _, asked = tried(tmp_path, {"kubectl-create": "", "kubectl-label": ""})
+    [flags] = [line.partition(" install omma helm ")[2].split() for line in asked if " install omma " in line]
+    monkeypatch.chdir(ROOT)
+    assert render({}, *flags)

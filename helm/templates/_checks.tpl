@@ -18,7 +18,7 @@
 {{- fail (printf "%s is not a valid name for a Service, which has letters a-z, digits and hyphens, and begins with a letter. Choose another name for the release, or set fullnameOverride." $name) -}}
 {{- end -}}
 {{- range $label, $_ := .Values.commonLabels -}}
-{{- if regexMatch `^(app.kubernetes.io/(name|instance|component|version|managed-by)|helm.sh/chart|omma.io/.*)$` $label -}}
+{{- if regexMatch `^(app.kubernetes.io/(name|instance|component|version|managed-by)|helm.sh/chart|omma.io/metrics)$` $label -}}
 {{- fail (printf "The chart sets the label %s itself. Remove it from commonLabels." $label) -}}
 {{- end -}}
 {{- end -}}
