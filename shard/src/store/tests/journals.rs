@@ -69,6 +69,13 @@ fn any_hole_in_what_was_not_flushed_is_a_torn_write() {
 }
 
 #[test]
+fn a_flipped_bit_in_a_flushed_value_is_damage() {
+    let journals = Journals::new();
+    let flipped = journals.contents_after(|bytes| bytes[journals.starts[BATCHES] - 100] ^= 1);
+    assert!(matches!(flipped, Err(StoreError::Damaged { .. })));
+}
+
+#[test]
 fn a_hole_in_a_value_is_damage_from_the_moment_of_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let store = super::open(&dir);
