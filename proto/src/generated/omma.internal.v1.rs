@@ -3500,15 +3500,15 @@ pub struct VoteRequest {
     pub vote: ::core::option::Option<RaftVote>,
     #[prost(message, optional, tag = "3")]
     pub last_log_id: ::core::option::Option<RaftLogId>,
-    /// For a leadership transfer: vote even if the leader's lease is still valid.
-    #[prost(bool, tag = "4")]
-    pub leader_transfer: bool,
     /// A pre-vote: nothing is stored, and no term changes.
     #[prost(bool, tag = "5")]
     pub pre_vote: bool,
     /// Id of the receiving node, because another node may have its address now. 0 from senders without this field.
     #[prost(uint64, tag = "6")]
     pub to: u64,
+    /// The leader that hands over to this candidate. Its followers vote although its lease is still valid.
+    #[prost(message, optional, tag = "7")]
+    pub transfer_from: ::core::option::Option<RaftVote>,
 }
 impl ::prost::Name for VoteRequest {
     const NAME: &'static str = "VoteRequest";
@@ -3567,29 +3567,20 @@ impl ::prost::Name for AppendRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
-    #[prost(oneof = "append_response::Result", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "append_response::Result", tags = "4, 5, 6")]
     pub result: ::core::option::Option<append_response::Result>,
 }
 /// Nested message and enum types in `AppendResponse`.
 pub mod append_response {
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Result {
-        /// All entries are in the log.
-        #[prost(message, tag = "1")]
-        Success(super::RaftBlank),
-        /// Entries up to this log id are in the log. Without an id, none are.
-        #[prost(message, tag = "2")]
-        PartialSuccess(super::PartialSuccess),
-        #[prost(message, tag = "3")]
-        Conflict(super::RaftBlank),
         #[prost(message, tag = "4")]
         HigherVote(super::RaftVote),
-        /// Streams only: entries up to this log id are in the log.
         #[prost(message, tag = "5")]
-        StreamSuccess(super::PartialSuccess),
-        /// Streams only: the log differs at this log id.
+        Accepted(super::AppendAccepted),
+        /// The log differs at this log id.
         #[prost(message, tag = "6")]
-        StreamConflict(super::RaftLogId),
+        Conflict(super::RaftLogId),
     }
 }
 impl ::prost::Name for AppendResponse {
@@ -3603,18 +3594,19 @@ impl ::prost::Name for AppendResponse {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PartialSuccess {
+pub struct AppendAccepted {
+    /// Entries up to this log id are in the log. Without an id, none are.
     #[prost(message, optional, tag = "1")]
     pub matching: ::core::option::Option<RaftLogId>,
 }
-impl ::prost::Name for PartialSuccess {
-    const NAME: &'static str = "PartialSuccess";
+impl ::prost::Name for AppendAccepted {
+    const NAME: &'static str = "AppendAccepted";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.PartialSuccess".into()
+        "omma.internal.v1.AppendAccepted".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.PartialSuccess".into()
+        "/omma.internal.v1.AppendAccepted".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -34,8 +34,7 @@ pub fn raft(bytes: &[u8]) {
             |m: &proto::AppendRequest| wire::read_append_request(m.clone()).ok(),
             |m| wire::append_request(1, 2, m),
         ),
-        3 => both_ways(bytes, |m| wire::read_append_response(m).ok(), wire::append_response),
-        4 => both_ways(bytes, |m| wire::read_stream_response(m).ok(), wire::stream_response),
+        3 | 4 => both_ways(bytes, |m| wire::read_append_response(m).ok(), wire::append_response),
         5 => both_ways(
             bytes,
             |m| wire::read_snapshot_header(m).ok(),

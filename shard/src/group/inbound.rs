@@ -45,12 +45,12 @@ impl RaftService for RaftApi {
     async fn vote(&self, request: Request<VoteRequest>) -> RpcResult<VoteResponse> {
         let request = request.into_inner();
         let replica = self.0.find(request.group_id, request.to)?;
-        // A leader that transfers its leadership has given up its lease.
-        if Instant::now() < replica.0.votes_from && !request.leader_transfer {
+        let vote = wire::read_vote_request(&request)?;
+        // A leader that transfers its leadership has given up its own lease, but not that of a later leader.
+        if Instant::now() < replica.0.votes_from && vote.leadership_transfer_from != Some(replica.metrics().vote) {
             let why = "this replica has just restarted, and waits until the old leader's lease has expired";
             return Err(replica.unavailable(why).into());
         }
-        let vote = wire::read_vote_request(&request)?;
         if !replica.0.log.may_vote_for(vote.last_log_id) {
             let why = "neither this replica nor the candidate has all entries that this one had when it left the group";
             return Err(replica.unavailable(why).into());
@@ -91,7 +91,7 @@ impl RaftService for RaftApi {
             });
             let answers = replica.0.raft.stream_append(stream::iter([first]).chain(later).boxed());
             let answers = answers.map(move |answer| match answer {
-                Ok(answer) => Ok(wire::stream_response(&answer)),
+                Ok(answer) => Ok(wire::append_response(&answer)),
                 Err(_) => Err(Status::from(GroupError::stopped(group))),
             });
             Ok::<_, Status>(answers.boxed())

@@ -5,8 +5,8 @@
 //! itself has made no such promise, so it may vote for another replica only once [`Lease::read_index`] returns `None`.
 //! (Raft's dissertation, 6.4.1.)
 //!
-//! This file also tracks when messages were sent: openraft (0.10.0-alpha.37) can count the answer to an append as one to a
-//! later message that no replica may have received.
+//! This file also tracks when messages were sent. The network knows which message an answer belongs to, whereas openraft
+//! infers that from log ids.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(lease.read_index(&heard, now), None);
     }
 
-    /// openraft can count a late answer as one to a message that no replica received.
+    /// Even if openraft counted a late answer as one to a message that no replica received.
     #[test]
     fn the_lease_counts_from_the_message_that_a_majority_accepted() {
         let (lease, sent) = (Lease::new(&RaftTimings::default()), Instant::now());

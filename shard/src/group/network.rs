@@ -11,8 +11,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, Instant as _, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
@@ -123,10 +123,6 @@ impl Link {
         S: Stream<Item = AppendEntriesRequest<Config>> + Send + Unpin + 'static,
     {
         let mut client = self.peer()?.bulk;
-        // Between attempts to reach a peer, openraft waits inside the first item of the stream. So this waits for that item
-        // before it connects.
-        let mut input = input.peekable();
-        std::pin::Pin::new(&mut input).peek().await;
         let sent = Arc::new(Mutex::new(VecDeque::new()));
         let outbound = input.map({
             let (group, to, sent) = (self.network.group, self.target, sent.clone());
@@ -140,12 +136,12 @@ impl Link {
     }
 
     /// The next response; `None` at the end.
-    async fn next_answer(&self, stream: &mut AppendStream) -> Option<Result<StreamAppendResult<Config>, RpcError>> {
+    async fn next_answer(&self, stream: &mut AppendStream) -> Option<Result<AppendResult<Config>, RpcError>> {
         loop {
             match timeout(STREAM_STALL / 4, stream.answers.message()).await {
                 Ok(Ok(Some(answer))) => {
                     let request = stream.sent.lock().pop_front();
-                    let answer = wire::read_stream_response(&answer).map_err(|e| malformed(&e));
+                    let answer = wire::read_append_response(&answer).map_err(|e| malformed(&e));
                     if let (Ok(Ok(_)), Some((term, sent))) = (&answer, request) {
                         self.network.lease.record_contact(self.target, term, sent);
                     }
@@ -226,13 +222,13 @@ impl RaftNetworkV2<Config> for Link {
         &mut self,
         request: AppendEntriesRequest<Config>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Config>, RpcError> {
+    ) -> Result<AppendResult<Config>, RpcError> {
         let mut client = self.peer()?.quick;
         let (term, sent) = (request.vote.leader_id.term, Instant::now());
         let request = wire::append_request(self.network.group, self.target, &request);
         let response = self.call(RPCTypes::AppendEntries, option.hard_ttl(), client.append(request)).await?;
         let response = wire::read_append_response(&response).map_err(|e| malformed(&e))?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.network.lease.record_contact(self.target, term, sent);
         }
         Ok(response)
@@ -242,7 +238,7 @@ impl RaftNetworkV2<Config> for Link {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Config>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Config>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<Config>> + OptionalSend + Unpin + 'static,
     {
@@ -304,41 +300,5 @@ impl RaftNetworkV2<Config> for Link {
         let request = wire::transfer_request(self.network.group, &request);
         let response = self.call(RPCTypes::TransferLeader, option.hard_ttl(), client.transfer_leader(request)).await?;
         wire::read_transfer_response(&response).map_err(|e| malformed(&e))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
-    use omma_common::tls::Dialer;
-
-    use super::super::peers::AddressBook;
-    use super::super::timings::RaftTimings;
-    use super::*;
-
-    /// openraft waits between two attempts inside the first item of the stream. If that item is never polled, it retries
-    /// without a pause.
-    #[tokio::test]
-    async fn a_peer_that_refuses_connections_is_retried_with_a_pause() {
-        let addresses = AddressBook::default();
-        // No service listens there.
-        addresses.set(2, "127.0.0.1:1");
-        let mut network = Network {
-            group: 1,
-            me: 1,
-            peers: Arc::new(Peers::new(addresses, Dialer::default())),
-            sending: SnapshotTransfers::default(),
-            lease: Arc::new(Lease::new(&RaftTimings::default())),
-        };
-        let mut link = network.new_client(2, &BasicNode::default()).await;
-        let asked = Arc::new(AtomicBool::new(false));
-        let requests = Box::pin(stream::once({
-            let asked = asked.clone();
-            async move { asked.store(true, Ordering::SeqCst) }
-        }));
-        let requests = requests.filter_map(|()| std::future::ready(None));
-        let opened = link.stream_append(requests, RPCOption::new(Duration::from_secs(1))).await;
-        assert!(opened.is_err() && asked.load(Ordering::SeqCst));
     }
 }

@@ -17,7 +17,7 @@ use omma_common::retry::Backoff;
 use omma_common::telemetry;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason};
-use openraft::raft::WriteResult;
+use openraft::raft::{WriteOption, WriteResult};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
 use tracing::Instrument;
 
@@ -184,7 +184,7 @@ async fn write(raft: &Raft, batch: Vec<Proposal>) {
     if commands.is_empty() {
         return;
     }
-    let Ok(mut written) = raft.client_write_many(commands).await else { return };
+    let Ok(mut written) = raft.client_write_many(commands, WriteOption::default()).await else { return };
     for (answer, permits) in waiting {
         let Some(Ok(result)) = written.next().await else { return };
         drop(permits);

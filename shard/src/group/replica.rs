@@ -95,6 +95,7 @@ impl Replica {
             Err(RaftError::APIError(InitializeError::NotInMembers(_))) => {
                 Err(self.refused("this node is not one of the first members"))
             }
+            Err(RaftError::APIError(InitializeError::InvalidMembership(e))) => Err(self.refused(e)),
             Err(RaftError::Fatal(e)) => Err(self.fatal(&e)),
         }
     }

@@ -75,7 +75,7 @@ pub(super) fn group_state(group: GroupId, metrics: &RaftMetrics<Config>) -> Grou
         committed,
         applied: metrics.last_applied.index().unwrap_or(0),
         voters: membership.voter_ids().collect(),
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
         members_index,
         members_committed: members_index <= committed,
         joint: membership.get_joint_config().len() > 1,

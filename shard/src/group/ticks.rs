@@ -1,4 +1,4 @@
-//! openraft ticks fifty times a second, only for elections and heartbeats. A group with one member needs neither.
+//! A leader's heartbeat timer wakes it ten times a second. A group with one member needs no heartbeats.
 
 use omma_common::ids::NodeId;
 use openraft::ServerState;
@@ -20,7 +20,7 @@ pub(super) async fn tick_unless_alone(raft: Raft) {
     }
 }
 
-/// Whether nobody needs this replica's heartbeats, and nobody else can be elected. `members` includes learners.
+/// Whether nobody needs this replica's heartbeats. `members` includes learners.
 fn leads_alone(me: NodeId, state: ServerState, members: &[NodeId]) -> bool {
     state == ServerState::Leader && members == [me]
 }

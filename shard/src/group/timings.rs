@@ -77,7 +77,7 @@ impl RaftTimings {
             // The state is flushed later than it is applied, so a restarted leader must be elected again.
             enable_leader_restore: Some(false),
             // Wait between attempts to reach a peer. It is short, so that a returning peer is found at once.
-            backoff: "100ms ...100ms".to_owned(),
+            backoff: Some("100ms ...100ms".to_owned()),
             // A damaged replica starts again with an empty log. It votes only once it has all the entries that it had
             // before.
             allow_log_reversion: Some(true),

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use omma_common::ids::NodeId;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::{BasicNode, alias};
-use serde::{Deserialize, Serialize};
 
 use super::proposal_trace::ProposalTrace;
 
 /// An application's command, with its trace on the node that proposed it. Clones share the bytes.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Command(pub(super) Bytes, #[serde(skip)] pub(super) ProposalTrace);
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Command(pub(super) Bytes, pub(super) ProposalTrace);
 
 // The bytes are never printed: commands contain embeddings.
 impl fmt::Display for Command {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1 as proto;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, EntryPayload, LogIdOptionExt};
 
@@ -125,7 +125,7 @@ pub(super) fn vote_request(
         group_id: group,
         vote: Some(vote(request.vote)),
         last_log_id: request.last_log_id.map(log_id),
-        leader_transfer: request.leadership_transfer,
+        transfer_from: request.leadership_transfer_from.map(vote),
         pre_vote,
         to,
     }
@@ -133,7 +133,7 @@ pub(super) fn vote_request(
 
 pub(super) fn read_vote_request(request: &proto::VoteRequest) -> Decoded<VoteRequest<Config>> {
     let mut read = VoteRequest::new(need_vote(request.vote)?, request.last_log_id.map(read_log_id));
-    read.leadership_transfer = request.leader_transfer;
+    read.leadership_transfer_from = request.transfer_from.map(read_vote);
     Ok(read)
 }
 
@@ -182,51 +182,24 @@ pub(super) fn read_append_request(request: proto::AppendRequest) -> Decoded<Appe
     Ok(request)
 }
 
-pub(super) fn append_response(response: &AppendEntriesResponse<Config>) -> proto::AppendResponse {
-    use proto::append_response::Result as R;
-    let result = match response {
-        AppendEntriesResponse::Success => R::Success(proto::RaftBlank {}),
-        AppendEntriesResponse::PartialSuccess(id) => {
-            R::PartialSuccess(proto::PartialSuccess { matching: id.map(log_id) })
-        }
-        AppendEntriesResponse::Conflict => R::Conflict(proto::RaftBlank {}),
-        AppendEntriesResponse::HigherVote(v) => R::HigherVote(vote(*v)),
-    };
-    proto::AppendResponse { result: Some(result) }
-}
-
-pub(super) fn read_append_response(response: &proto::AppendResponse) -> Decoded<AppendEntriesResponse<Config>> {
-    use proto::append_response::Result as R;
-    match response.result.ok_or_else(|| Malformed::lacks("the result"))? {
-        R::Success(_) => Ok(AppendEntriesResponse::Success),
-        R::PartialSuccess(p) => Ok(AppendEntriesResponse::PartialSuccess(p.matching.map(read_log_id))),
-        R::Conflict(_) => Ok(AppendEntriesResponse::Conflict),
-        R::HigherVote(v) => Ok(AppendEntriesResponse::HigherVote(read_vote(v))),
-        R::StreamSuccess(_) | R::StreamConflict(_) => Err(Malformed("a stream's response to a single append".into())),
-    }
-}
-
-/// Keeps the log ids, unlike openraft's own conversion to the single append's response.
-pub(super) fn stream_response(result: &StreamAppendResult<Config>) -> proto::AppendResponse {
+/// Leaves out the hint of a conflict: the leader finds the last common entry by a binary search.
+pub(super) fn append_response(result: &AppendResult<Config>) -> proto::AppendResponse {
     use proto::append_response::Result as R;
     let result = match result {
-        Ok(id) => R::StreamSuccess(proto::PartialSuccess { matching: id.map(log_id) }),
-        Err(StreamAppendError::Conflict(id)) => R::StreamConflict(log_id(*id)),
-        Err(StreamAppendError::HigherVote(v)) => R::HigherVote(vote(*v)),
+        Ok(id) => R::Accepted(proto::AppendAccepted { matching: id.map(log_id) }),
+        Err(AppendError::Conflict { log_id: id, hint: _ }) => R::Conflict(log_id(*id)),
+        Err(AppendError::HigherVote(v)) => R::HigherVote(vote(*v)),
     };
     proto::AppendResponse { result: Some(result) }
 }
 
-pub(super) fn read_stream_response(response: &proto::AppendResponse) -> Decoded<StreamAppendResult<Config>> {
+pub(super) fn read_append_response(response: &proto::AppendResponse) -> Decoded<AppendResult<Config>> {
     use proto::append_response::Result as R;
-    match response.result.ok_or_else(|| Malformed::lacks("the result"))? {
-        R::StreamSuccess(p) => Ok(Ok(p.matching.map(read_log_id))),
-        R::StreamConflict(id) => Ok(Err(StreamAppendError::Conflict(read_log_id(id)))),
-        R::HigherVote(v) => Ok(Err(StreamAppendError::HigherVote(read_vote(v)))),
-        R::Success(_) | R::PartialSuccess(_) | R::Conflict(_) => {
-            Err(Malformed("a single append's response in a stream".into()))
-        }
-    }
+    Ok(match response.result.ok_or_else(|| Malformed::lacks("the result"))? {
+        R::Accepted(accepted) => Ok(accepted.matching.map(read_log_id)),
+        R::Conflict(id) => Err(AppendError::Conflict { log_id: read_log_id(id), hint: None }),
+        R::HigherVote(v) => Err(AppendError::HigherVote(read_vote(v))),
+    })
 }
 
 pub(super) fn snapshot_header(group: GroupId, to: NodeId, leader: &Vote, meta: &SnapshotMeta) -> proto::SnapshotHeader {

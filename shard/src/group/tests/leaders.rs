@@ -47,11 +47,11 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
     let mut others = (1..=3).filter(|id| *id != leader);
     let (back, candidate) = (others.next().unwrap(), others.next().unwrap());
     // The request of a candidate for whom every replica may vote.
-    let ask = |pre_vote, leader_transfer| proto::VoteRequest {
+    let ask = |pre_vote, transfer_from| proto::VoteRequest {
         group_id: GROUP,
         vote: Some(proto::RaftVote { term: 99, node_id: candidate, committed: false }),
         last_log_id: Some(proto::RaftLogId { term: 98, node_id: candidate, index: 1_000 }),
-        leader_transfer,
+        transfer_from,
         pre_vote,
         to: back,
     };
@@ -61,8 +61,9 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
     // A start takes time on a slow disk.
     let started = Instant::now();
     let host = cluster.nodes[&back].host.clone();
-    for pre_vote in [true, false] {
-        let refused = host.handle_vote(ask(pre_vote, false)).await.unwrap_err();
+    let earlier_leader = Some(proto::RaftVote { term: 0, node_id: candidate, committed: true });
+    for (pre_vote, transfer_from) in [(true, None), (false, None), (false, earlier_leader)] {
+        let refused = host.handle_vote(ask(pre_vote, transfer_from)).await.unwrap_err();
         assert_eq!(refused.code(), tonic::Code::Unavailable, "{refused:?}");
     }
     // Without the leader that it answered before, only the blackout keeps the replica from voting and standing for election.
@@ -73,7 +74,7 @@ async fn a_restarted_replica_votes_only_after_the_lease() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     tokio::time::sleep((lease + Duration::from_millis(200)).saturating_sub(started.elapsed())).await;
-    assert!(host.handle_vote(ask(false, false)).await.unwrap().vote_granted);
+    assert!(host.handle_vote(ask(false, None)).await.unwrap().vote_granted);
     cluster.end().await;
 }
 

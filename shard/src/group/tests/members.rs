@@ -78,6 +78,22 @@ async fn a_slow_replica_needs_only_one_snapshot_under_constant_writes() {
 
 /// A wiped node returns under a new id at its old address. It must refuse messages for the old id.
 #[tokio::test(flavor = "multi_thread")]
+async fn a_peer_that_drops_connections_is_retried_with_a_pause() {
+    const ATTEMPTS: u32 = 30;
+    let cluster = Cluster::formed(1, RaftTimings::default()).await;
+    let peer = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    cluster.addresses.set(2, peer.local_addr().unwrap().to_string());
+    let begun = Instant::now();
+    cluster.add_learner(1, 2).await;
+    for _ in 0..ATTEMPTS {
+        drop(tokio::time::timeout(soon().left(), peer.accept()).await.unwrap().unwrap());
+    }
+    // Heartbeats and entries are each tried ten times a second.
+    assert!(begun.elapsed() > ATTEMPTS * Duration::from_millis(10), "{:?}", begun.elapsed());
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_does_not_acknowledge_for_its_old_id() {
     let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
     cluster.propose("first").await;

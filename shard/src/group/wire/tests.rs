@@ -94,21 +94,17 @@ proptest! {
 
     #[test]
     fn append_responses(id in proptest::option::of(log_ids()), other in log_ids(), v in votes()) {
-        use AppendEntriesResponse as A;
-        for response in [A::Success, A::PartialSuccess(id), A::Conflict, A::HigherVote(v)] {
-            prop_assert_eq!(read_append_response(&through(append_response(&response))).unwrap(), response);
-        }
-        let answers: [StreamAppendResult<Config>; 3] =
-            [Ok(id), Err(StreamAppendError::Conflict(other)), Err(StreamAppendError::HigherVote(v))];
+        let answers: [AppendResult<Config>; 3] =
+            [Ok(id), Err(AppendError::Conflict { log_id: other, hint: None }), Err(AppendError::HigherVote(v))];
         for answer in answers {
-            prop_assert_eq!(read_stream_response(&through(stream_response(&answer))).unwrap(), answer);
+            prop_assert_eq!(read_append_response(&through(append_response(&answer))).unwrap(), answer);
         }
     }
 
     #[test]
-    fn voting(v in votes(), id in proptest::option::of(log_ids()), a in any::<bool>(), b in any::<bool>()) {
+    fn voting(v in votes(), from in proptest::option::of(votes()), id in proptest::option::of(log_ids()), a in any::<bool>(), b in any::<bool>()) {
         let mut request = VoteRequest::<Config>::new(v, id);
-        request.leadership_transfer = a;
+        request.leadership_transfer_from = from;
         let sent = through(vote_request(9, 8, &request, b));
         prop_assert_eq!((sent.group_id, sent.to, sent.pre_vote), (9, 8, b));
         prop_assert_eq!(read_vote_request(&sent).unwrap(), request);
@@ -192,7 +188,7 @@ fn read_as_everything(bytes: &[u8]) {
         RaftApplied => |m| read_applied(&m);
         VoteRequest => |m| read_vote_request(&m);
         VoteResponse => |m| read_vote_response(&m);
-        AppendResponse => |m| (read_append_response(&m).is_ok(), read_stream_response(&m).is_ok());
+        AppendResponse => |m| read_append_response(&m);
         SnapshotHeader => |m| read_snapshot_header(&m);
         InstallSnapshotResponse => |m| read_snapshot_response(&m);
         TransferLeaderRequest => |m| read_transfer_request(&m);
