@@ -80,12 +80,7 @@ async fn stale_vectors_are_caught() -> Result<()> {
     caught("stale-vectors", &["has a stale vector"]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "builds and runs broken nodes; see the file's head"]
-async fn a_log_without_fsync_is_caught_by_storms() -> Result<()> {
-    caught("no-fsync", &[NO_ORDER, "session read", "DIGESTS DIFFER", "not converged"]).await
-}
-
+/// Storms cannot catch this fault: the kernel keeps what a killed process has written, with or without fsync.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds and runs broken nodes; see the file's head"]
 async fn a_log_without_fsync_is_caught_by_power_failures() -> Result<()> {

@@ -3,11 +3,10 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tokio::sync::mpsc;
 
-use crate::broken;
 use crate::log::{Change, Writer};
 use crate::metrics::{FSYNC_ENTRIES, FSYNC_SECONDS};
 
@@ -16,8 +15,6 @@ pub(crate) const QUEUE_LENGTH: usize = 4096;
 /// A batch ends at this many operations or bytes.
 const BATCH_OPS: usize = 4096;
 const BATCH_BYTES: usize = 4 << 20;
-/// With the fault `no-fsync` the log is written only this often, so that a kill also loses entries (see [`broken`]).
-const BROKEN_WRITE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// One change of one group's log.
 pub(crate) struct WriteOperation {
@@ -50,20 +47,13 @@ pub(crate) enum Job {
 /// the queue is.
 pub(crate) fn run(mut queue: mpsc::Receiver<Job>, mut log: Writer) {
     let (mut ops, mut stopping) = (Vec::new(), false);
-    let mut written = Instant::now();
     while !stopping && let Some(job) = queue.blocking_recv() {
         stopping = fill_batch(job, &mut queue, &mut ops);
-        if broken::skips_fsync() && !stopping && written.elapsed() < BROKEN_WRITE_INTERVAL {
-            let flush = Flushed { begun: Instant::now(), done: Instant::now(), entries: 0 };
-            ops.iter_mut().for_each(|op| std::mem::replace(&mut op.done, Box::new(|_, _| ()))(flush, Ok(())));
-            continue;
-        }
         if write(&mut log, std::mem::take(&mut ops))
             && let Err(error) = log.compact(|| !stopping && queue.is_empty())
         {
             tracing::error!(%error, "the Raft log cannot be written any more");
         }
-        written = Instant::now();
     }
 }
 

@@ -132,7 +132,9 @@ impl Writer {
         let active = &mut self.active;
         let bytes = frame(contents, active.at, active.salt, self.next);
         active.file.write_all_at(&bytes, active.at as u64)?;
-        active.file.sync_data()?;
+        if !crate::broken::skips_fsync() {
+            active.file.sync_data()?;
+        }
         let entries = active.at + HEADER + contents.record_headers.len();
         let written = Frame {
             record_headers: &contents.record_headers,
