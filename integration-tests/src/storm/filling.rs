@@ -27,8 +27,9 @@ const REFERENCE: &str = "reference";
 /// The tiny models: the first one of the collection, the one that comes and goes, and the one in the background.
 const MODELS: [&str; 3] = ["clip", "siglip", "dinov2"];
 const PICTURES: usize = 40;
-/// Images that clients change, and further ones that the job deletes.
-const IMAGES: usize = 900;
+/// Images that clients change, for each second of the storm: so many that the jobs last about as long as the faults.
+const IMAGES_PER_SECOND: usize = 22;
+/// Further ones, which the job deletes.
 const DOOMED: usize = 100;
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -44,7 +45,7 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
     let told: String = events.iter().map(|e| format!("\n  {e}")).collect();
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny(MODELS[0]).to_string_lossy()])).await?;
     let checked = async {
-        let world = World::prepare(&cluster, storm.seed).await?;
+        let world = World::prepare(&cluster, storm).await?;
         let faults = async {
             inject::run_faults(&cluster, &events).await?;
             world.has_ended.store(true, Ordering::Relaxed);
@@ -62,6 +63,8 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
 
 struct World {
     seed: u64,
+    /// Number of images that clients change.
+    images: usize,
     clients: Vec<Client>,
     /// Small JPEGs, which are their own thumbnails.
     pictures: Vec<Bytes>,
@@ -69,7 +72,8 @@ struct World {
 }
 
 impl World {
-    async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
+    async fn prepare(cluster: &Cluster, storm: &StormOptions) -> Result<Self> {
+        let (seed, images) = (storm.seed, IMAGES_PER_SECOND * storm.lasts.as_secs() as usize);
         let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
         let (omma, client) = (Omma::connect(cluster.address()?).await?, &clients[0]);
         for name in &MODELS[1..] {
@@ -88,25 +92,25 @@ impl World {
         client.store(REFERENCE, references.collect(), PATIENCE).await?;
         client.create(COLLECTION, None).await?;
         let image = |n: usize| {
-            let attributes = (n >= IMAGES).then(|| ("doomed".to_owned(), omma_client::attributes::integer(1)));
+            let attributes = (n >= images).then(|| ("doomed".to_owned(), omma_client::attributes::integer(1)));
             NewImage {
                 attributes: attributes.into_iter().collect(),
                 ..picture_image(&format!("i{n}"), pictures[n % PICTURES].clone())
             }
         };
-        for first in (0..IMAGES + DOOMED).step_by(100) {
-            client.store(COLLECTION, (first..first + 100).map(image).collect(), PATIENCE).await?;
+        for some in (0..images + DOOMED).map(image).collect::<Vec<_>>().chunks(100) {
+            client.store(COLLECTION, some.to_vec(), PATIENCE).await?;
         }
         omma.add_vector(COLLECTION, regions).await?;
         client.add_model(COLLECTION, MODELS[2], true).await?;
-        Ok(Self { seed, clients, pictures, has_ended: AtomicBool::new(false) })
+        Ok(Self { seed, images, clients, pictures, has_ended: AtomicBool::new(false) })
     }
 
     /// Changes every `writers`-th image, until the storm ends. Each gets a new picture, and soon another one or its deletion: a
     /// job may be busy with the first one then. Returns what is stored, and the number of writes.
     async fn write(&self, writer: usize, writers: usize) -> Result<(Expected, usize)> {
         let (client, mut rng) = (&self.clients[writer % self.clients.len()], generator(self.seed, writer as u64));
-        let own = (writer..IMAGES).step_by(writers).map(|n| (format!("i{n}"), n % PICTURES));
+        let own = (writer..self.images).step_by(writers).map(|n| (format!("i{n}"), n % PICTURES));
         let (mut expected, mut writes): (Expected, _) = (own.clone().collect(), 0);
         for (id, _) in own.cycle().take_while(|_| !self.has_ended.load(Ordering::Relaxed)) {
             for deletes in [false, rng.random_bool(0.2)] {

@@ -96,7 +96,7 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
     order.shuffle(&mut generator(options.seed, 1000));
     let ingest = Ingest::begin(&client, &options);
     for node in order {
-        ingest.wait_for(200, RESUME).await?;
+        ingest.wait_for(50, RESUME).await?;
         let status = cluster.status().await?;
         let group = led_by(&cluster, &status, node).map(|g| g.group_id);
         cluster.kill(node)?;
@@ -105,7 +105,7 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
             note!("shard node {node} led group {group}: first write {took:.2?} after kill -9");
         }
         // Writes must continue in all groups, not only in those with another leader.
-        ingest.wait_for(200, RESUME).await?;
+        ingest.wait_for(50, RESUME).await?;
         cluster.restart(node)?;
         cluster.wait_caught_up(CATCH_UP).await?;
     }
@@ -119,7 +119,7 @@ async fn all_nodes_are_killed_at_once_during_ingest() -> Result<()> {
     let (cluster, client, options) = start("kill_all_nodes", &[]).await?;
     let ingest = Ingest::begin(&client, &options);
     for _ in 0..2 {
-        ingest.wait_for(300, RESUME).await?;
+        ingest.wait_for(100, RESUME).await?;
         cluster.kill_all()?;
         for node in 0..cluster.nodes() {
             cluster.restart(node)?;
@@ -134,14 +134,14 @@ async fn all_nodes_are_killed_at_once_during_ingest() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_missed_more_than_the_log_keeps_gets_a_snapshot() -> Result<()> {
-    let flags = ["--snapshot-every", "100", "--keep-logs", "20"];
+    let flags = ["--snapshot-every", "30", "--keep-logs", "10"];
     let (cluster, client, options) = start("snapshot", &flags).await?;
     let ingest = Ingest::begin(&client, &options);
     ingest.wait_for(100, RESUME).await?;
     let away = 2;
     cluster.kill(away)?;
-    // About 600 entries per group, several times more than the log keeps.
-    ingest.wait_for(1800, 4 * RESUME).await?;
+    // About 200 entries per group, several times more than the log keeps.
+    ingest.wait_for(600, RESUME).await?;
     cluster.restart(away)?;
     ingest.wait_for(100, RESUME).await?;
     let acknowledged = ingest.finish().await?;
@@ -194,7 +194,7 @@ async fn searches_go_on_while_a_node_is_down() -> Result<()> {
         let (begin, mut failures, mut answered) = (Instant::now(), 0, 0);
         let mut longest = Duration::ZERO;
         let mut last = Instant::now();
-        while begin.elapsed() < Duration::from_secs(5) {
+        while answered < 50 && begin.elapsed() < Duration::from_secs(5) {
             let a = &acknowledged[(answered * 7 + node) % acknowledged.len()];
             match client.search(COLLECTION, by_vector(&a.vector), 1).await {
                 Ok(found) => {

@@ -1,6 +1,6 @@
 //! Runs storms: random faults from a seed, in a cluster of real processes.
 //!
-//! One seed always runs. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
+//! One short storm of each kind always runs. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
 //!
 //! ```text
 //! cargo build --workspace --bins
@@ -21,8 +21,6 @@ use omma_integration_tests::storm::{Report, StormOptions, cluster_options, event
 use omma_integration_tests::vectors::seed;
 use serde_json::json;
 
-/// Seeds that always run.
-const SEEDS: [u64; 1] = [1];
 const CLIENTS: usize = 6;
 
 /// Even a small index keeps codes, in several parts.
@@ -51,21 +49,11 @@ fn told(seed: u64, report: &Report) -> serde_json::Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fixed_seeds() -> Result<()> {
-    for seed in SEEDS {
-        let storm = StormOptions { seed, lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
-        let report = run(cluster_options("storm"), &storm).await?;
-        note!("storm: {}", told(seed, &report));
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn indexes_of_codes() -> Result<()> {
+async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
     let storm =
-        StormOptions { seed: seed("codes"), lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
-    let report = run(with_codes(cluster_options("codes_storm")), &storm).await?;
-    note!("storm with codes: {}", told(storm.seed, &report));
+        StormOptions { seed: seed("storm"), lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
+    let report = run(with_codes(cluster_options("storm")), &storm).await?;
+    note!("storm: {}", told(storm.seed, &report));
     Ok(())
 }
 

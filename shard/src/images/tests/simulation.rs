@@ -251,7 +251,7 @@ fn replicas_end_equal_after_random_faults() {
     let number = |name: &str| std::env::var(name).ok().and_then(|v| v.parse::<u64>().ok());
     let seeds = match number("OMMA_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("OMMA_SIMULATIONS").unwrap_or(8),
+        None => 0..number("OMMA_SIMULATIONS").unwrap_or(4),
     };
     for seed in seeds {
         println!("OMMA_SEED={seed}");

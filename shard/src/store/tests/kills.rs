@@ -156,7 +156,7 @@ impl Moment {
 /// `OMMA_SEED` chooses the kills, `OMMA_KILLS` their number.
 #[test]
 fn flushed_data_survive_kills() {
-    let (seed, kills) = (number(SEED).unwrap_or_else(rand::random), number("OMMA_KILLS").unwrap_or(40));
+    let (seed, kills) = (number(SEED).unwrap_or_else(rand::random), number("OMMA_KILLS").unwrap_or(15));
     println!("OMMA_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();

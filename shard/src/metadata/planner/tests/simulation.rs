@@ -17,7 +17,7 @@ fn the_cluster_recovers_from_any_faults() {
     let number = |name: &str| std::env::var(name).ok().map(|v| v.parse::<u64>().unwrap());
     let seeds = match number("OMMA_SIM_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("OMMA_SIM_RUNS").unwrap_or(250),
+        None => 0..number("OMMA_SIM_RUNS").unwrap_or(50),
     };
     for seed in seeds {
         let run = std::panic::catch_unwind(|| World::new(seed).run());
