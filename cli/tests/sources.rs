@@ -110,7 +110,7 @@ async fn a_film_becomes_its_scenes() {
     ffmpeg.args(["-v", "error", "-f", "lavfi", "-i", source, "-c:v", "mpeg4"]).arg(&path);
     match ffmpeg.status() {
         Ok(status) => assert!(status.success()),
-        Err(_) => return println!("SKIPPED: ffmpeg is not installed"),
+        Err(_) => return omma_test_support::skip("ffmpeg"),
     }
     age(&path);
     place.write("a.jpg", "aaaa");
@@ -309,7 +309,7 @@ async fn a_film_in_a_bucket_becomes_its_scenes() {
     let path = place.disk.path().join("film.mp4");
     let source = "color=red:s=320x180:r=25:d=3[a];color=blue:s=320x180:r=25:d=2[b];[a][b]concat";
     if !folders::film(&path, &[source, "-c:v", "mpeg4"]) {
-        return println!("SKIPPED: ffmpeg is not installed");
+        return omma_test_support::skip("ffmpeg");
     }
     web.put("photos/2024/film.mp4", std::fs::read(&path).unwrap());
     std::fs::remove_file(path).unwrap();

@@ -4,7 +4,6 @@ import functools
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 
 import pytest
@@ -33,10 +32,8 @@ class Refused(Exception):
 
 @functools.cache
 def render_text(values: str, *flags: str, chart: pathlib.Path = CHART, release: str = "omma", helm: str = "") -> str:
-    """Helm's output for `values`, which are JSON. Skips the test if there is no helm."""
-    helm = helm or os.environ.get("HELM") or shutil.which("helm")
-    if not helm:
-        pytest.skip("helm is not there")
+    """Helm's output for `values`, which are JSON."""
+    helm = helm or os.environ["HELM"]
     command = [helm, "template", release, str(chart), "--namespace", "search"]
     command += ["--kube-version", KUBERNETES, "--values", "-", *flags]
     done = subprocess.run(command, input=values, capture_output=True, text=True, timeout=300)

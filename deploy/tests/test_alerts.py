@@ -1,8 +1,8 @@
 """Checks that alerts and the dashboard keep clusters apart, and that promtool's tests cover every alert."""
 
 import json
+import os
 import re
-import shutil
 import subprocess
 
 import pytest
@@ -10,7 +10,7 @@ import yaml
 from conftest import MONITORED, OFFLINE, ROOT, one, render
 
 PROMETHEUS = ROOT / "deploy" / "prometheus"
-PROMTOOL = shutil.which("promtool")
+PROMTOOL = os.environ["PROMTOOL"]
 # Labels that distinguish the clusters in one Prometheus.
 APART = ["cluster", "namespace", "service", "job"]
 
@@ -115,7 +115,6 @@ tests:
 """
 
 
-@pytest.mark.skipif(not PROMTOOL, reason="promtool is not there")
 def test_promtool_accepts_the_rules(tmp_path):
     groups = one(render(MONITORED), "PrometheusRule", "omma")["spec"]["groups"]
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
@@ -127,7 +126,6 @@ def test_promtool_accepts_the_rules(tmp_path):
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.skipif(not PROMTOOL, reason="promtool is not there")
 @pytest.mark.parametrize(
     ("hours", "fires"),
     [

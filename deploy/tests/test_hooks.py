@@ -3,16 +3,11 @@
 import base64
 import json
 import os
-import shutil
 import subprocess
 import time
 
 import pytest
 from conftest import CHART, ROOT, is_hook, one, pod_of, render
-
-pytestmark = pytest.mark.skipif(
-    not (shutil.which("jq") and shutil.which("openssl")), reason="jq or openssl is not there"
-)
 
 # Keeps secrets in a folder, and answers like the API server.
 CURL = r"""#!/usr/bin/env python3

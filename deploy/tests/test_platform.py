@@ -63,7 +63,6 @@ def test_openshift_assigns_the_user_and_the_groups():
         assert pod["spec"]["securityContext"].keys() == {"runAsNonRoot", "fsGroupChangePolicy", "seccompProfile"}
 
 
-@pytest.mark.skipif("HELM_3" not in os.environ, reason="Helm 3 is not there")
 @pytest.mark.parametrize("name", ["default", "monitored", "exposed and connected", "everything else"])
 def test_helm_3_renders_the_same(name):
     assert render(MATRIX[name], helm=os.environ["HELM_3"]) == render(MATRIX[name])

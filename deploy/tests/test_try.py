@@ -1,13 +1,9 @@
 """Checks that deploy/kind/try fits the chart and spares existing namespaces, with simulated versions of kubectl and helm."""
 
 import os
-import shutil
 import subprocess
 
-import pytest
 from conftest import ROOT, render
-
-pytestmark = pytest.mark.skipif(not shutil.which("jq"), reason="jq is not there")
 
 # Records its arguments, and prints the file named after the command and its first argument, such as kubectl-create. Fails
 # without such a file.

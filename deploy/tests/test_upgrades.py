@@ -4,17 +4,11 @@ Checks which nodes are drained in the end, whatever failed in between."""
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 
 import pytest
 from conftest import CHART, PLAIN, pod_of
 from fake_kubernetes import Kubernetes, path_of, serving
-
-pytestmark = [
-    pytest.mark.skipif(not (os.environ.get("HELM") or shutil.which("helm")), reason="helm is not there"),
-    pytest.mark.skipif(not shutil.which("jq"), reason="jq is not there"),
-]
 
 # Keeps the states of the nodes. Drains at once, unless it is to be interrupted: then the node stays in the state draining.
 OMMA = r"""#!/usr/bin/env python3

@@ -1,12 +1,11 @@
 //! Disks that can be full or lose power: file systems that are mounted over a node's data folder. They need root on Linux;
-//! elsewhere the tests that use them print SKIPPED.
+//! elsewhere the tests that use them are skipped.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-
-use crate::note;
+use omma_test_support::skip;
 
 /// EXT4_IOC_SHUTDOWN without flushing the journal: unsynced data is lost, and all further writes fail.
 const POWER_OFF: &str = "import fcntl, os, struct, sys
@@ -20,7 +19,7 @@ pub struct Disk {
     image: Option<PathBuf>,
 }
 
-/// Whether file systems can be mounted. Prints SKIPPED if not.
+/// Whether file systems can be mounted. Calls [`skip`] if not.
 pub fn can_mount() -> bool {
     let folder = std::env::temp_dir().join(format!("omma-mount-{}", std::process::id()));
     let mounted = std::fs::create_dir_all(&folder).is_ok()
@@ -28,7 +27,7 @@ pub fn can_mount() -> bool {
     if mounted {
         let _ = run(Command::new("umount").arg(&folder));
     } else {
-        note!("SKIPPED: file systems cannot be mounted here (that takes root on Linux)");
+        skip("mounts");
     }
     let _ = std::fs::remove_dir(&folder);
     mounted

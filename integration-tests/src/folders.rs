@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::note;
 use anyhow::{Context, Result, bail};
+pub use omma_test_support::{repository, shared_data};
 
 /// The folder `target/<profile>` of the running test, which has the workspace's binaries.
 ///
@@ -49,26 +49,6 @@ pub fn binary(name: &str) -> Result<PathBuf> {
         );
     }
     Ok(path)
-}
-
-/// The repository's root.
-pub fn repository() -> PathBuf {
-    // Normalised, so that messages show no "..".
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_owned()
-}
-
-/// Path of a shared test file (`shared/data/…` next to the repository or in a folder above it). Prints a message and returns
-/// `None` if it does not exist. `OMMA_TEST_DATA` sets another folder.
-pub fn shared_data(relative: &str) -> Option<PathBuf> {
-    let found = match std::env::var_os("OMMA_TEST_DATA") {
-        Some(folder) => Some(PathBuf::from(folder).join(relative)).filter(|p| p.exists()),
-        None => repository().ancestors().map(|a| a.join("shared/data").join(relative)).find(|p| p.exists()),
-    };
-    if found.is_none() {
-        note!("SKIPPED: no shared/data/{relative} beside the repository or above it (OMMA_TEST_DATA may name it)");
-    }
-    found
 }
 
 #[cfg(test)]

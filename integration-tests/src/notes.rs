@@ -1,4 +1,4 @@
-//! Notes for people: measurements of tests, and tests that were skipped.
+//! Notes for people: what tests have measured.
 
 use std::io::Write;
 

@@ -254,10 +254,10 @@ async fn pictures_left_out_without_a_flag_make_the_run_fail() {
 /// Makes a film; `false` without ffmpeg.
 pub(super) fn film(path: &Path, source: &[&str]) -> bool {
     let made = Command::new("ffmpeg").args(["-y", "-v", "error", "-f", "lavfi", "-i"]).args(source).arg(path).status();
-    made.is_ok_and(|status| status.success()) && {
-        age(path);
-        true
-    }
+    let Ok(status) = made else { return false };
+    assert!(status.success(), "ffmpeg {source:?}: {status}");
+    age(path);
+    true
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -267,7 +267,7 @@ async fn a_shortened_film_loses_its_last_frames() {
     let path = place.disk.path().join("album/film.mp4");
     let long = "color=red:s=320x180:r=25:d=5[a];color=blue:s=320x180:r=25:d=2[b];[a][b]concat";
     if !film(&path, &[long, "-c:v", "mpeg4"]) {
-        return println!("SKIPPED: ffmpeg is not installed");
+        return omma_test_support::skip("ffmpeg");
     }
     // It has no pictures.
     assert!(film(&place.disk.path().join("album/sound.mp4"), &["sine=d=1"]));

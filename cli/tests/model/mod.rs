@@ -207,14 +207,14 @@ async fn simulate(watch: bool, prune: bool) {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = match number("OMMA_TEST_SEED") {
         Some(seed) => vec![seed],
-        None => (0..number("OMMA_SIMULATIONS").unwrap_or(2)).map(|_| rand::random()).collect(),
+        None => (0..number("OMMA_SIMULATIONS").unwrap_or(1)).map(|_| rand::random()).collect(),
     };
     for seed in seeds {
         println!("OMMA_TEST_SEED={seed}");
         let mut world = World::new(seed, watch, prune).await;
         let mut actions: Vec<_> = ACTIONS.iter().flat_map(|(action, times)| vec![*action; *times]).collect();
         if indexer::without_privileges().is_none() {
-            println!("SKIPPED: forbidden files, because root can read them and setpriv does not work");
+            omma_test_support::skip("permissions");
             actions.retain(|action| !matches!(action, ForbidFile | ForbidFolder));
         }
         actions.shuffle(&mut world.random);

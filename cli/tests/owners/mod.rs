@@ -158,7 +158,7 @@ async fn a_damaged_record_may_have_any_image() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn attributes_wait_for_a_file_that_may_be_in_a_forbidden_folder() {
     let Some(words) = model::indexer::without_privileges() else {
-        return println!("SKIPPED: root can read everything");
+        return omma_test_support::skip("permissions");
     };
     let place = Place::new().await;
     for name in ["a.jpg", "b.jpg", "c.jpg", "plain.jpg"] {
@@ -244,7 +244,7 @@ async fn a_film_touches_only_its_own_frames() {
     }
     place.run(&["index", "album"]).await;
     if !scenes("album/clip.mp4", "color=blue:s=64x64:r=5:d=2") {
-        return println!("SKIPPED: ffmpeg is not installed");
+        return omma_test_support::skip("ffmpeg");
     }
     let (report, _) = place.run(&["index", "album", "--prune"]).await;
     assert_eq!((some(&report, &["created", "replaced"]), place.ids().len()), (json!([2, 0]), 5), "{report}");

@@ -159,7 +159,7 @@ async fn the_attributes_of_a_film_follow_it_when_it_is_edited_or_renamed() {
         ids
     };
     if !write(&["red", "blue"]) {
-        return println!("SKIPPED: ffmpeg is not installed");
+        return omma_test_support::skip("ffmpeg");
     }
     place.table("id,owner\na.mp4,Ada\n");
     place.index_with_table(&[]).await;

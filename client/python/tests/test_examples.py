@@ -7,6 +7,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import datasets
+import nbclient
+import nbformat
 import numpy as np
 import pytest
 
@@ -18,7 +21,6 @@ HERE = Path(__file__).resolve().parents[1]
 
 
 def test_a_data_set_of_hugging_face(photos: omma.Collection) -> None:
-    datasets = pytest.importorskip("datasets")
     # Two classes, and one mislabelled picture.
     stripes = [
         np.broadcast_to((np.arange(96) // 6 % 2 * (90 + 10 * n)).astype(np.uint8)[:, None, None], (96, 128, 3))
@@ -92,7 +94,6 @@ NOTEBOOKS = {
 
 @pytest.mark.parametrize("name", NOTEBOOKS)
 def test_notebooks_run(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    nbformat, nbclient = pytest.importorskip("nbformat"), pytest.importorskip("nbclient")
     # The notebook must import this version of the package.
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join([str(HERE), os.environ.get("PYTHONPATH", "")]))
     notebook = nbformat.reads((HERE / f"notebooks/{name}.ipynb").read_text(), as_version=4)
@@ -107,7 +108,6 @@ def test_notebooks_run(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 def test_the_duplicates_of_a_folder_of_ones_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    pytest.importorskip("IPython")
     own = tmp_path / "Meine Bilder für Jürgen"
     own.mkdir()
     for name, seed, quality in (("a.jpg", 1, 95), ("a (1).jpg", 1, 95), ("recompressed.jpg", 1, 100), ("other.jpg", 2, 95)):

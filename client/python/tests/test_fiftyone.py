@@ -3,12 +3,11 @@
 from collections.abc import Iterator
 from typing import Any
 
+import fiftyone as fo
 import numpy as np
 import pytest
 
 import omma
-
-fo = pytest.importorskip("fiftyone")
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::folders::target_folder;
-use omma_integration_tests::note;
+use omma_test_support::skip;
 use tokio::process::Command;
 
 use crate::browser::Browser;
@@ -34,7 +34,7 @@ async fn script() -> Result<Option<String>> {
 /// Fails if axe-core finds a serious problem in the current view of the page, with light or dark colours.
 pub(crate) async fn check(browser: &mut Browser, view: &str) -> Result<()> {
     let Some(script) = script().await? else {
-        note!("NOT TESTED: {view} by axe-core, which npm cannot fetch here");
+        skip("npm");
         return Ok(());
     };
     browser.evaluate(&format!("{script}; true")).await?;

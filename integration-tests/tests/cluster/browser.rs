@@ -13,6 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Starts Chromium, which reads from descriptor 3 and writes to 4. Its sandbox works neither for root nor in most containers.
 const START: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --user-data-dir=\"$1\" \
+                     --no-first-run --disable-background-networking --disable-component-update --disable-sync \
                      3<&0 4>&1 </dev/null >/dev/null 2>&1";
 
 /// A browser with one page.
@@ -29,9 +30,10 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Opens an empty page of this size, in pixels. `None` if there is no Chromium.
+    /// Opens an empty page of this size, in pixels. Skips the test, and returns `None`, if there is no Chromium.
     pub(crate) async fn start(width: u32, height: u32) -> Result<Option<Self>> {
         if Command::new("chromium").arg("--version").output().await.is_err() {
+            omma_test_support::skip("chromium");
             return Ok(None);
         }
         let profile = tempfile::tempdir()?;

@@ -1,6 +1,6 @@
 //! Full disks: writes fail with a helpful error, reads continue, and writes continue once there is space again.
 //!
-//! A node's data folder is a small file system in memory. This needs root on Linux; elsewhere the tests print SKIPPED.
+//! A node's data folder is a small file system in memory. This needs root on Linux; elsewhere the tests are skipped.
 
 use std::path::Path;
 use std::time::Duration;

@@ -9,7 +9,6 @@ use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::ports::free_port;
 use omma_integration_tests::process::Process;
@@ -37,7 +36,7 @@ pub(crate) async fn check(omma: u16, run: &Path) -> Result<()> {
     // The second is not in the path of ordinary users.
     let is_there = |program: &&str| std::process::Command::new(program).arg("-v").output().is_ok();
     let Some(program) = ["nginx", "/usr/sbin/nginx"].into_iter().find(is_there) else {
-        note!("SKIPPED: Omma behind nginx, as there is no nginx here");
+        omma_test_support::skip("nginx");
         return Ok(());
     };
     let (port, file) = (free_port()?, run.join("nginx.conf"));

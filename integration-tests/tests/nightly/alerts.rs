@@ -1,6 +1,6 @@
 //! Checks with a real Prometheus that the alert rules fire when a cluster is broken, and not before.
 //!
-//! Needs Debian's package `prometheus`; without it, the test prints SKIPPED. Run with:
+//! Needs Debian's package `prometheus`; without it, the test is skipped. Run with:
 //! `cargo build --workspace --bins && cargo test --workspace --test nightly alerts -- --ignored --nocapture`
 
 use std::collections::BTreeSet;
@@ -126,11 +126,11 @@ fn searches(client: Client, stop: Arc<AtomicBool>) -> JoinHandle<()> {
     })
 }
 
-/// Whether Prometheus is installed. Prints SKIPPED if not.
+/// Whether Prometheus is installed. Skips the test if not.
 fn is_installed() -> bool {
     let found = ["prometheus", "promtool"].iter().all(|tool| Command::new(tool).arg("--version").output().is_ok());
     if !found {
-        note!("SKIPPED: there is no Prometheus here (apt-get install prometheus)");
+        omma_test_support::skip("prometheus");
     }
     found
 }

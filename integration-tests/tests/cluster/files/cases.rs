@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::folders::shared_data;
-use omma_integration_tests::note;
+use omma_test_support::skip;
 
 use crate::home::Home;
 
@@ -32,8 +32,9 @@ async fn home(name: &str) -> Result<Option<Home>> {
 /// Indexes a folder of a case. `false` if a program or library that it needs is not installed.
 fn index(home: &Home, case: &str, folder: &str) -> Result<bool> {
     let (succeeded, output, messages) = home.run(&format!("index cases/{case}/{folder} -c {case}"))?;
-    if ["libheif: install it", "needs ffmpeg", "need ffmpeg"].iter().any(|missing| output.contains(missing)) {
-        note!("SKIPPED: {case}: {output}");
+    let needs = [("libheif: install it", "libheif"), ("needs ffmpeg", "ffmpeg"), ("need ffmpeg", "ffmpeg")];
+    if let Some((_, need)) = needs.iter().find(|(words, _)| output.contains(words)) {
+        skip(need);
         return Ok(false);
     }
     ensure!(succeeded, "{case}: {output}{messages}");

@@ -19,7 +19,8 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
     if !fetch.status.success() {
         let said = String::from_utf8_lossy(&fetch.stderr);
         ensure!(!said.contains("panicked"), "{said}");
-        note!("SKIPPED: the hub cannot be reached, or does not serve {model}: {said}");
+        note!("{model}: {said}");
+        omma_test_support::skip("hub");
         return Ok(None);
     }
     let options = ClusterOptions::single(&format!("real_{model}_{precision}"));

@@ -27,7 +27,7 @@ mod tests {
         let decode = |file| Decode { max_pixels: 10_000, needed: 1, page: 0, reserve: &mut |_| Ok(()) }.run(file);
         for (format, file) in SAMPLES {
             if format != "JPEG XL" && !crate::load_libheif() {
-                return println!("SKIPPED: libheif is not installed");
+                return omma_test_support::skip("libheif");
             }
             let picture = decode(file).unwrap();
             for (x, y, expected) in

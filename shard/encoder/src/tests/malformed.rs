@@ -1,23 +1,15 @@
 //! Decodes a set of hostile files: each must give the right picture or a typed error, in time, and never end the
 //! process.
-//!
-//! The files are not part of the repository. The test looks for them in `$OMMA_TEST_DATA`, else in `../shared/data`
-//! beside the repository, and is skipped without them.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_MAX_PICTURE_PIXELS;
 use omma_decode::Decode;
+use omma_test_support::shared_data;
 
 const LIMIT: Duration = Duration::from_secs(1);
-
-pub(crate) fn data() -> PathBuf {
-    std::env::var_os("OMMA_TEST_DATA")
-        .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../shared/data"), PathBuf::from)
-}
 
 /// One line of a CSV file; quotes may hold commas.
 pub(crate) fn fields(line: &str) -> Vec<String> {
@@ -53,11 +45,8 @@ fn peak_mebibytes() -> Option<u64> {
 
 #[test]
 fn every_file_gets_an_answer() {
-    let folder = data().join("malformed");
-    let Ok(manifest) = std::fs::read_to_string(folder.join("manifest.csv")) else {
-        eprintln!("skipped: no {} (set OMMA_TEST_DATA to the folder that holds malformed/)", folder.display());
-        return;
-    };
+    let Some(folder) = shared_data("malformed") else { return };
+    let manifest = std::fs::read_to_string(folder.join("manifest.csv")).unwrap();
     let mut counts = BTreeMap::<(String, &str), usize>::new();
     let (mut failures, mut slowest) = (Vec::new(), (Duration::ZERO, String::new()));
     for line in manifest.lines().skip(1) {

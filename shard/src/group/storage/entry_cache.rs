@@ -37,7 +37,7 @@ impl EntryCache {
 
     /// Adds the entry that follows the last one.
     pub(in crate::group) fn push(&mut self, entry: Entry, bytes: usize, operation: u64) {
-        debug_assert!(self.entries.back().is_none_or(|k| k.entry.log_id.index + 1 == entry.log_id.index));
+        assert!(self.entries.back().is_none_or(|k| k.entry.log_id.index + 1 == entry.log_id.index));
         self.bytes += bytes;
         self.all_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.entries.push_back(CachedEntry { entry, bytes, operation });

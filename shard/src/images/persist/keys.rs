@@ -33,7 +33,7 @@ const POSITION_BITS: u32 = 12;
 
 /// The key of the record at `position` of the command at log `index`.
 pub(in crate::images) fn record_key(index: u64, position: usize) -> RecordKey {
-    debug_assert!(position < RECORDS_PER_COMMAND);
+    assert!(position < RECORDS_PER_COMMAND);
     (index << POSITION_BITS) | position as u64
 }
 

@@ -25,7 +25,7 @@ async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
 
 #[tokio::test]
 async fn a_frame_every_two_seconds_and_at_each_cut() {
-    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return println!("SKIPPED: ffmpeg is not installed") };
+    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return omma_test_support::skip("ffmpeg") };
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a film: 100%.mp4");
     film(&path);
@@ -41,7 +41,7 @@ async fn a_frame_every_two_seconds_and_at_each_cut() {
 
 #[tokio::test]
 async fn only_one_file_of_a_listed_format_is_read() {
-    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return println!("SKIPPED: ffmpeg is not installed") };
+    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else { return omma_test_support::skip("ffmpeg") };
     let folder = tempfile::tempdir().unwrap();
     let names = ["mp4", "mov", "mkv", "avi", "wmv", "flv", "mpg", "vob", "m2v", "ts", "m2ts", "mxf"];
     let paths = names.map(|extension| folder.path().join(format!("secret.{extension}")));
@@ -72,7 +72,7 @@ async fn only_one_file_of_a_listed_format_is_read() {
 #[tokio::test]
 async fn a_film_that_never_ends_fails() {
     let limit = Duration::from_millis(200);
-    let Some(ffmpeg) = Ffmpeg::find(limit).await else { return println!("SKIPPED: ffmpeg is not installed") };
+    let Some(ffmpeg) = Ffmpeg::find(limit).await else { return omma_test_support::skip("ffmpeg") };
     let folder = tempfile::tempdir().unwrap();
     let pipe = folder.path().join("pipe.mp4");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());

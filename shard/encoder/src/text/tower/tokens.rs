@@ -33,7 +33,8 @@ pub(super) fn unusable(problem: Problem) -> Problem {
 /// vocabulary several times, which takes seconds for SigLIP 2.
 pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, Problem> {
     type BytePairs = TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
-    BytePairs::from_bytes(json).map(Tokenizer::from).or_else(|_| Tokenizer::from_bytes(json))
+    // Unlike `from_bytes`, `parse` is not generic, so this crate does not compile the readers of all other kinds.
+    BytePairs::from_bytes(json).map(Tokenizer::from).or_else(|_| str::from_utf8(json)?.parse())
 }
 
 impl TextTokenizer {

@@ -7,7 +7,7 @@ use omma_common::fetch::{Pin, pypi_wheel, unpacked};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use crate::tests::malformed::{data, fields};
+use crate::tests::malformed::fields;
 use crate::text::tower::settings::TextSettings;
 use crate::text::tower::tokens::TextTokenizer;
 
@@ -74,10 +74,8 @@ fn token_ids_are_those_of_clips_own_tokenizer() {
     let cut = ids(&"so ".repeat(100));
     assert_eq!((cut.len(), cut[0], cut[75], cut[76]), (77, 49406, 706, 49407), "the end token stays");
 
-    let Ok(captions) = std::fs::read_to_string(data().join("captions.csv")) else {
-        eprintln!("SKIPPED: no captions.csv in {}", data().display());
-        return;
-    };
+    let Some(captions) = omma_test_support::shared_data("captions.csv") else { return };
+    let captions = std::fs::read_to_string(captions).unwrap();
     let captions: Vec<Vec<String>> = captions.lines().skip(1).map(fields).collect();
     let line = |caption: &Vec<String>| ids(&caption[3]).iter().map(i64::to_string).collect::<Vec<_>>().join(" ") + "\n";
     let all: String = captions.iter().map(line).collect();
