@@ -111,8 +111,7 @@ class Cluster:
             self.shards.append(Server(f"shard-{i}", kind, self.folder / f"shard-{i}.log", flags))
         if self.nodes == 1:
             self.coordinator = self.shards[0]
-            self.http = f"127.0.0.1:{free_port()}"
-            self.coordinator.flags += ["--shard-listen", f"127.0.0.1:{free_port()}", "--http", self.http]
+            self.coordinator.flags += ["--shard-listen", f"127.0.0.1:{free_port()}", "--http", f"127.0.0.1:{free_port()}"]
             self.coordinator.cgroup = self.cgroup
             self.coordinator.start()
         else:
@@ -176,9 +175,11 @@ class Cluster:
 
         self.wait("idle", IDLE, idle)
 
-    def resident_bytes(self, kind="VmRSS"):
+    def resident_bytes(self):
+        """The memory of all servers, without files."""
+
         def of(pid):
             status = pathlib.Path(f"/proc/{pid}/status").read_text()
-            return int(status.split(f"{kind}:")[1].split()[0]) * 1024
+            return int(status.split("RssAnon:")[1].split()[0]) * 1024
 
         return sum(of(server.process.pid) for server in self.servers())

@@ -1,13 +1,15 @@
-"""Measures Omma alone where the other engines take too long: millions of vectors, their replacement, and many shard groups."""
+"""Measures Omma alone: millions of vectors, their replacement, many shard groups or collections, and single writes."""
 
 import contextlib
 import json
+import os
+import statistics
 import subprocess
 import threading
 import time
 
 from . import plot
-from .cluster import ROOT, SETTLE, Cluster, cpu_seconds
+from .cluster import SETTLE, WORK, Cluster, cpu_seconds
 from .table import head, row
 
 # Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
@@ -49,7 +51,7 @@ def watch_peak(cluster):
         # It ends with the first kill.
         with contextlib.suppress(AttributeError, IndexError, OSError):
             while True:
-                peak[0] = max(peak[0], cluster.resident_bytes("RssAnon"))
+                peak[0] = max(peak[0], cluster.resident_bytes())
                 time.sleep(0.1)
 
     threading.Thread(target=watch, daemon=True).start()
@@ -74,13 +76,13 @@ def growth(count, dimension, memory, shard_flags):
             data = ["--count", size, "--dimension", dimension]
             minutes = store(cluster, data, "--skip", stored) / 60 / (size - stored) * 1e6
             searched = search(cluster, data)
-            resident, disk = cluster.resident_bytes("RssAnon") / 1e6, disk_bytes(cluster) / 1e6
+            resident, disk = cluster.resident_bytes() / 1e6, disk_bytes(cluster) / 1e6
             row(f"{size:,}", f"{resident:,.0f}", f"{peak[0] / 1e6:,.0f}", f"{disk:,.0f}", f"{minutes:.1f}", *shown(searched))
             stored = size
             points.append((size, resident / 1e3, disk / 1e3, searched[1]))
         titles = ["memory, GB", "disk, GB", "CPU ms for a search"]
         plots = [(title, [(point[0], point[i]) for point in points]) for i, title in enumerate(titles, 1)]
-        (ROOT / "target/measure/large-growth.svg").write_text(plot.panels(plots))
+        (WORK / "large-growth.svg").write_text(plot.panels(plots))
         head("search", "recall@10", "CPU ms", "median ms", "p99 ms")
         for name, flags in OTHER_SEARCHES.items():
             row(name, *shown(search(cluster, data, *flags)))
@@ -106,7 +108,7 @@ def full(count, dimension, memory, shard_flags):
         peak, step, vectors = watch_peak(cluster), 50_000, ["--dimension", dimension]
         for stored in range(0, count, step):
             errors = cluster.bench("ingest", *vectors, "--count", stored + step, "--skip", stored)["errors"]
-            row(f"{stored + step:,}", f"{cluster.resident_bytes('RssAnon') / 1e6:,.0f}", f"{peak[0] / 1e6:,.0f}")
+            row(f"{stored + step:,}", f"{cluster.resident_bytes() / 1e6:,.0f}", f"{peak[0] / 1e6:,.0f}")
             if errors:
                 break
         if set(errors) != {"ResourceExhausted MEMORY_FULL"}:
@@ -142,8 +144,35 @@ def tiny(_count, dimension, _memory, shard_flags):
             for number in numbers:
                 cluster.bench("ingest", "-c", f"tiny-{number}", "--count", 1, "--dimension", dimension, "--clusters", 1)
             cluster.wait_idle()
-            return cluster.resident_bytes("RssAnon"), disk_bytes(cluster)
+            return cluster.resident_bytes(), disk_bytes(cluster)
 
         # The first ones also start threads and fill caches.
         before, then = after(range(100)), after(range(100, 900))
         row(800, *(f"{(more - less) / 800 / 1e3:.0f}" for less, more in zip(before, then)))
+
+
+def sync_seconds(path):
+    """The median time to append as many bytes as a log entry has, with fdatasync."""
+    took = []
+    with open(path, "wb", buffering=0) as file:
+        for _ in range(200):
+            begun = time.perf_counter()
+            file.write(os.urandom(2_500))
+            os.fdatasync(file.fileno())
+            took.append(time.perf_counter() - begun)
+    return statistics.median(took)
+
+
+def writes(count, dimension, _memory, shard_flags):
+    """Three nodes store one vector for each request: `count` from 128 writers, and a twentieth of that from one."""
+    head("writers", "stored in a second", "median ms")
+    with Cluster(nodes=3, shard_flags=shard_flags) as cluster:
+        syncs = []
+        for writers, share in ((128, count), (1, max(count // 20, 1))):
+            data = ["-c", f"by-{writers}", "--count", share, "--dimension", dimension]
+            report = cluster.bench("ingest", *data, "--batch", 1, "--clients", writers)
+            row(writers, f"{report['images_per_second']:,.0f}", f"{report['latency']['p50'] * 1e3:.1f}")
+            # The speed of a disk varies, so it is taken before and after the lone writer.
+            cluster.wait_idle()
+            syncs.append(sync_seconds(cluster.folder / "sync"))
+        print(f"\nA sync of the disk: {statistics.mean(syncs) * 1e3:.2f} ms")
