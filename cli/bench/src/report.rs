@@ -59,12 +59,9 @@ pub(crate) fn print(tally: &Tally, costs: &[Cost], more: Value) -> ExitCode {
     let seconds = tally.took.as_secs_f64();
     let at = |quantile| tally.latencies.value_at_quantile(quantile) as f64 / 1e6;
     let cpu: f64 = costs.iter().map(|cost| cost.cpu_seconds).sum();
-    let servers = costs.iter().map(|cost| {
-        json!({
-            "name": cost.name, "cpu_seconds": cost.cpu_seconds, "resident_bytes": cost.resident_bytes,
-            "metrics": cost.metrics,
-        })
-    });
+    let servers = costs.iter().map(
+        |cost| json!({ "name": cost.name, "cpu_seconds": cost.cpu_seconds, "resident_bytes": cost.resident_bytes }),
+    );
     let mut report = json!({
         "seconds": seconds,
         "requests": tally.latencies.len(),

@@ -1,6 +1,5 @@
 //! Measures CPU time and memory of server processes during a load, from their admin ports or from `/proc`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -21,10 +20,6 @@ pub(crate) struct ServerArgs {
     /// Process ids of servers on this machine, with commas between them. Like --admin, but reads /proc.
     #[arg(long, value_name = "PID,…", value_delimiter = ',')]
     pid: Vec<u32>,
-    /// Metrics of the admin ports, with commas between them. The report shows by how much each grew, summed over its
-    /// labels.
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', requires = "admin")]
-    metric: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -33,8 +28,6 @@ pub(crate) struct Cost {
     pub(crate) cpu_seconds: f64,
     /// Memory at the end.
     pub(crate) resident_bytes: f64,
-    /// Increase of each metric.
-    pub(crate) metrics: BTreeMap<String, f64>,
 }
 
 impl ServerArgs {
@@ -49,7 +42,6 @@ impl ServerArgs {
                 name: address.to_owned(),
                 cpu_seconds: sum(&text, "omma_process_cpu_seconds_total"),
                 resident_bytes: sum(&text, "omma_process_resident_memory_bytes"),
-                metrics: self.metric.iter().map(|name| (name.clone(), sum(&text, name))).collect(),
             });
         }
         for &pid in &self.pid {
@@ -58,7 +50,6 @@ impl ServerArgs {
                 name: format!("process {pid}"),
                 cpu_seconds: usage.cpu_seconds,
                 resident_bytes: usage.resident_bytes,
-                metrics: BTreeMap::new(),
             });
         }
         Ok(costs)
@@ -69,7 +60,6 @@ impl ServerArgs {
         let mut costs = self.costs().await?;
         for (cost, before) in costs.iter_mut().zip(before) {
             cost.cpu_seconds -= before.cpu_seconds;
-            cost.metrics.iter_mut().for_each(|(name, value)| *value -= before.metrics[name]);
         }
         Ok(costs)
     }

@@ -46,7 +46,7 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
     for (collection, how) in
         [("requests", &["--batch", "50", "--clients", "3"][..]), ("streams", &["--clients", "2"][..])]
     {
-        let settle = ["--settle", "60s", "--metric", "omma_log_fsync_entries_sum", "--collection", collection];
+        let settle = ["--settle", "60s", "--collection", collection];
         let (report, code) = bench.run(&[&["ingest"], VECTORS, how, &settle].concat()).await?;
         ensure!(code == Some(0) && report["errors"] == serde_json::json!({}), "{report}");
         ensure!(number(&report, "/images") == 1500.0 && client.count(collection).await? == 1500, "{report}");
@@ -54,11 +54,8 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
         ensure!(number(&report, "/requests") == requests, "{report}");
         ensure!(number(&report, "/settled_seconds") >= number(&report, "/seconds"), "{report}");
         check_times(&report)?;
-        // Each image is in the log of each of its three replicas.
         let servers = report["servers"].as_array().map_or(&[][..], Vec::as_slice);
         ensure!(servers.len() == 4 && servers.iter().all(|s| number(s, "/resident_bytes") > 1e6), "{report}");
-        let entries: f64 = servers.iter().map(|s| number(s, "/metrics/omma_log_fsync_entries_sum")).sum();
-        ensure!(entries >= 3.0, "{report}");
         ensure!(servers.iter().map(|s| number(s, "/cpu_seconds")).sum::<f64>() > 0.0, "{report}");
     }
 
