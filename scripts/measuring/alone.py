@@ -15,7 +15,7 @@ from .table import head, row
 # Recall is that of so many queries. Costs are those of so many others, each asked once: no cache has their candidates.
 CHECKED, TIMED = 500, 2_000
 SIZES = (100_000, 300_000, 1_000_000, 2_000_000, 3_000_000, 5_000_000)
-OTHER_SEARCHES = {"accuracy 0.8": ["--accuracy", 0.8], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
+OTHER_SEARCHES = {"accuracy 0.7": ["--accuracy", 0.7], "filter of 30 %": ["--share", 0.3], "filter of 1 %": ["--share", 0.01]}
 
 
 def store(cluster, data, *more):
