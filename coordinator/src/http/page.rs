@@ -108,12 +108,18 @@ fn function(name: &str, source: &str) -> String {
 fn compact(source: &str) -> String {
     let mut in_comment = false;
     let line = |line: &str| {
-        let line = line.trim_start();
+        let line = without_types(line.trim_start());
         let is_comment = in_comment || line.starts_with("//") || line.starts_with("/*");
         in_comment = is_comment && !line.starts_with("//") && !line.contains("*/");
         if is_comment || line.is_empty() { String::new() } else { format!("{line}\n") }
     };
     source.lines().map(line).collect()
+}
+
+/// Leaves out the annotations that stand before code on the same line, such as `/** @type {Tile} */ (node)`.
+fn without_types(line: &str) -> String {
+    let around = line.split_once("/** @").and_then(|(before, rest)| Some((before, rest.split_once("*/ ")?.1)));
+    around.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}{}", without_types(after)))
 }
 
 /// Also leaves out the spaces around a style sheet's punctuation. Its quoted texts must not have any such.
@@ -223,7 +229,8 @@ mod tests {
         let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
         let there: BTreeSet<_> = folder.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
         let named = SCRIPTS.iter().chain(DUPLICATES).chain(EVENTS).chain(OTHERS);
-        assert_eq!(there, named.map(|(name, _)| (*name).to_owned()).collect());
+        let for_checks = ["biome.jsonc", "page.d.ts", "rest.d.ts", "tsconfig.json"];
+        assert_eq!(there, named.map(|(name, _)| *name).chain(for_checks).map(str::to_owned).collect());
         for (name, _) in FILES.iter() {
             assert_ne!(kind(name), "application/octet-stream", "{name}");
         }
@@ -265,7 +272,7 @@ mod tests {
     #[test]
     fn the_page_stays_small() {
         let view_of = |name: &str| ["duplicates.", "events."].into_iter().find(|view| name.starts_with(view));
-        for (view, limit) in [(None, 119_000), (Some("duplicates."), 39_000), (Some("events."), 10_000)] {
+        for (view, limit) in [(None, 120_500), (Some("duplicates."), 39_000), (Some("events."), 10_000)] {
             let files = FILES.iter().filter(|(name, _)| view_of(name) == view);
             let bytes: usize = files.map(|(_, content)| content.len()).sum();
             assert!(bytes < limit, "{bytes}");
@@ -276,6 +283,8 @@ mod tests {
     fn only_comments_are_left_out() {
         let source = "// a\n/** b\n * c */\n  d('//e'); // f\n/* g */\n* { h }\n";
         assert_eq!(compact(source), "d('//e'); // f\n* { h }\n");
+        let typed = "/** @param {A} a */\n  /** @type {B} */ b = /** @type {C} */ (c);\n";
+        assert_eq!(compact(typed), "b = (c);\n");
         assert_eq!(compact_style("a :is(b, c) { d: 1 - 2; e: f; }"), "a :is(b,c){d:1 - 2;e:f}\n");
     }
 

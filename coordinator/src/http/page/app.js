@@ -12,21 +12,21 @@ import { choosePicture, takePictures } from './picture_input.js';
 import { ALIKE, answerTo, hasQuery, pictureOf } from './query.js';
 import { addressOf, readAddress } from './route.js';
 import { knowSource } from './thumbnails.js';
-import { $, el, say, travel } from './ui.js';
+import { $, el, say, sure, travel } from './ui.js';
 import { addPictures } from './upload.js';
 import { Viewer } from './viewer.js';
 import { Wall, expect } from './wall.js';
 
 const panel = $('#panel');
-const states = new Map();
-let known = [];
-let current = null;
-/** The requested state, while it is loading. */
+/** @type {Map<number | undefined, Answered>} */ const states = new Map();
+/** @type {Rest.Collection[]} */ let known = [];
+/** @type {Answered | null} */ let current = null;
+/** The requested state, while it is loading. @type {State | null} */
 let loading = null;
-const latest = () => loading ?? current;
+const latest = () => sure(loading ?? current);
 let turn = 0;
-let running = null;
-/** The promised views whose scripts are loaded when they are first needed. */
+/** @type {AbortController | null} */ let running = null;
+/** The promised views whose scripts are loaded when they are first needed. @type {Record<string, Promise<View | undefined> | null>} */
 const later = { duplicates: null, events: null };
 
 const info = (name = current?.collection) => known.find((one) => one.name === name);
@@ -39,24 +39,27 @@ const jobLine = new JobLine($('#job'), async (name) => {
   return info(name);
 });
 
+/** @param {Partial<State>} wanted */
 function stateFrom(wanted) {
   const state = { filter: '', under: '', query: null, text: '', marks: [], models: [], alike: false, distinct: false, ...wanted };
   state.alike &&= hasQuery(state);
   return state;
 }
 
-/** Starts the search early. Returns null if the query is a file, which must be decoded first. */
+/** Starts the search early. Returns null if the query is a file, which must be decoded first.
+ * @param {State} state @param {AbortSignal} [signal] */
 function askAhead(state, signal) {
   const answer = state.collection && !state.query?.file ? answerTo(state, signal) : null;
   answer?.catch(() => {});
   return answer;
 }
 
-/** Searches, unless `ahead` has the answer, then shows the result, and `note`. The page does not change before that. */
+/** Searches, unless `ahead` has the answer, then shows the result, and `note`. The page does not change before that.
+ * @param {Partial<State>} wanted @param {Going} going @returns {Promise<void>} */
 async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', from = null, wait = 1000, ahead = null, note = '' } = {}) {
-  const next = stateFrom(wanted);
+  const next = /** @type {Answered} */ (stateFrom(wanted));
   const { collection, filter, query, text } = next;
-  const mine = (turn += 1);
+  const mine = ++turn;
   loading = next;
   running?.abort();
   running = new AbortController();
@@ -64,11 +67,11 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
   try {
     const early = ahead ?? askAhead(next, running.signal);
     // The thumbnails need not wait for the other requests.
-    early?.then(({ hits }) => expect(hits, collection), () => {});
-    if (collection !== current?.collection && !(current === null && info(collection)?.image_count >= 0)) await refresh(collection);
+    early?.then(({ hits }) => expect(hits, sure(collection)), () => {});
+    if (collection !== current?.collection && !(current === null && info(collection)?.image_count !== undefined)) await refresh(collection);
     // The count is unknown while a shard group has no leader.
     const total = info(collection)?.image_count ?? (collection ? 1 : 0);
-    next.image ??= await pictureOf(collection, query);
+    next.image ??= await pictureOf(sure(collection), query);
     next.answer = Number(total) === 0 ? { hits: [] } : await (early ?? answerTo(next, running.signal));
     if (mine !== turn) return;
     // The URL changes before the pictures load: during that, a change would take 30 ms.
@@ -76,8 +79,9 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
     states.set(next.key, next);
     if (states.size > 60) states.delete(states.keys().next().value);
     history[`${how}State`](historyOf(next), '', addressOf(next));
-    await wall.prepare(next.answer.hits, collection);
-  } catch (error) {
+    await wall.prepare(next.answer.hits, sure(collection));
+  } catch (thrown) {
+    const error = /** @type {Problem} */ (thrown);
     if (mine !== turn || error.name === 'AbortError') return;
     if (!error.passing) loading = null;
     if (error.reason === 'NOT_CALIBRATED' && next.alike) return await go({ ...next, alike: false }, { how, from });
@@ -93,7 +97,7 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
       return;
     }
     if (collection !== current?.collection && hasQuery(next) && error.refused && !error.aboutFilter) await go({ collection, filter }, { how });
-    else if (!current) render(stateFrom({ collection, filter, answer: { hits: [] } }));
+    else if (!current) render({ ...stateFrom({ collection, filter }), answer: { hits: [] } });
     if (text && error.refused && !error.aboutFilter) refuseWords(info(collection), text, error);
     else tellProblem(error, () => mine === turn && go(next, { how, from, wait: Math.min(wait * 2, 15000) }), wait);
     return;
@@ -105,32 +109,37 @@ async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', fr
   if (note) tellError(note);
 }
 
+/** @param {State | null} state */
 const historyOf = (state) => ({ key: state?.key, upload: Boolean(state?.query?.file) });
 
+/** @param {Maybe<string>} name */
 async function refresh(name) {
   const fresh = name && await loadCollection(name, { signal: AbortSignal.timeout(3000) }).catch(() => null);
   if (fresh) known = known.map((one) => (one.name === name ? { ...one, ...fresh } : one));
 }
 
-/** Shows why a picture was refused. The old hits stay. If the message is out of view, it also appears at the bottom. */
+/** Shows why a picture was refused. The old hits stay. If the message is out of view, it also appears at the bottom.
+ * @param {string} sentence */
 function refuse(sentence) {
   tellError(sentence);
-  if ($('#notice').getBoundingClientRect().bottom < 80) say(sentence, { shown: true });
+  if (sure($('#notice')).getBoundingClientRect().bottom < 80) say(sentence, { shown: true });
 }
 
-/** Shows an error, and retries if that may help. */
+/** Shows an error, and retries if that may help.
+ * @param {Problem} error @param {() => void} again */
 function tellProblem(error, again, wait = 2000) {
   if (error.aboutFilter) return fieldError('filter', error.message);
   tellError(error.passing ? `${error.message} Trying again.` : error.message);
-  if (error.passing) setTimeout(again, error.retryAfter * 1000 || wait);
+  if (error.passing) setTimeout(again, sure(error.retryAfter) * 1000 || wait);
 }
 
+/** @param {Answered} state */
 function render(state) {
   const { collection, filter, query, text, scroll = 0 } = state;
   current = state;
   loading = null;
   viewer.close();
-  const focused = document.activeElement;
+  const focused = sure(document.activeElement);
   showBar(known, state);
   jobLine.follow(collection);
   const total = info()?.image_count;
@@ -141,24 +150,25 @@ function render(state) {
   else if (hasQuery(state)) showQuery(panel, state, info(), { changed: reframe, refine, clear: () => newSearch() });
   else showInvitation(panel, { collection, total, sampled: state.answer.hits.length > 0, filter, refusal: state.refusal });
   showHits(state, scroll);
-  if (filter) misspelt(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
+  if (collection && filter) misspelt(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
   // Keeps the focus for keyboard users.
   if (!focused.isConnected) (document.getElementById(focused.id) ?? $('.show'))?.focus({ preventScroll: true });
 }
 
+/** @param {Answered} state @param {number | null} scroll */
 function showHits(state, scroll = null) {
   const { collection, filter, under, query, answer } = state;
   const hits = query ? answer.hits.filter(({ id }) => id !== query.like) : answer.hits;
   // Without a query or a calibration, it is not known which pictures match.
-  const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance }) => relevance >= ALIKE).length;
+  const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= ALIKE).length;
   if ($('#sum')) showSum(state, hits.length, end, info());
-  wall.show(hits, { collection, under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, end, scroll });
+  wall.show(hits, { collection: sure(collection), under, source: answer, total: answer.more && !filter ? Number(info()?.image_count ?? 0) : 0, end, scroll });
 }
 
 const searchFramed = latestSearch(async () => {
-  const asked = current;
+  const asked = sure(current);
   const answer = await answerTo(asked);
-  if (!(await wall.prepare(answer.hits, asked.collection, 60)) || asked !== current) return;
+  if (!(await wall.prepare(answer.hits, sure(asked.collection), 60)) || asked !== current) return;
   asked.answer = answer;
   tellError();
   showHits(asked);
@@ -168,50 +178,58 @@ const searchFramed = latestSearch(async () => {
 });
 
 let writing = 0;
+/** @param {Maybe<Part>} part */
 function reframe(part) {
-  const state = current;
+  const state = sure(current);
   state.part = part;
   searchFramed();
   clearTimeout(writing);
   writing = setTimeout(() => state === current && viewer.id === null && !readAddress().view && history.replaceState(history.state, '', addressOf(state)), 300);
 }
 
-/** Starts another search in the same collection, with the same filter and models. */
+/** Starts another search in the same collection, with the same filter and models.
+ * @param {Partial<State>} [wanted] @param {Going} [options] */
 function newSearch(wanted, options) {
   const { collection, filter, under, models, alike, distinct } = latest();
   return go({ collection, filter, under, models, alike, distinct, ...wanted }, options);
 }
-/** Repeats the search with some changes. */
+/** Repeats the search with some changes.
+ * @param {Partial<State>} change @param {Going} [options] */
 const refine = (change, options) => go({ ...latest(), scroll: 0, ...change }, options);
 
-/** Actions on a picture: search for similar ones, or mark it as wanted or unwanted. */
+/** Actions on a picture: search for similar ones, or mark it as wanted or unwanted.
+ * @param {Act} what @param {string} id @param {Maybe<HTMLElement>} from */
 function act(what, id, from) {
   if (what === 'like') return newSearch({ query: { like: id } }, { from });
   return refine({ marks: [...latest().marks.filter((mark) => mark.id !== id), { id, way: what }] }, { from });
 }
 
-/** New words start a new search. */
+/** New words start a new search.
+ * @param {string} text */
 const ask = (text) => current && (loading || text !== current.text) && newSearch({ text });
 
+/** @param {string} id */
 async function openHit(id, { address = true } = {}) {
   const at = wall.hits.findIndex((hit) => hit.id === id);
-  const show = () => viewer.show(id, { collection: current.collection, state: current, hit: wall.hits[at], first: at < 1, last: at < 0 || !wall.hits[at + 1] });
+  const show = () => viewer.show(id, { collection: sure(current?.collection), state: sure(current), hit: wall.hits[at], first: at < 1, last: at < 0 || !wall.hits[at + 1] });
   const opened = viewer.id !== null;
-  if (address) history[opened ? 'replaceState' : 'pushState']({ ...historyOf(current), opened: opened ? history.state?.opened : true }, '', addressOf(current, id));
+  if (address) history[opened ? 'replaceState' : 'pushState']({ ...historyOf(current), opened: opened ? history.state?.opened : true }, '', addressOf(sure(current), id));
   await (opened ? show() : travel(wall.tile(id)?.querySelector('img'), show, () => viewer.picture));
 }
 
 function closeHit() {
   if (history.state?.opened) return history.back();
-  history.replaceState(historyOf(current), '', addressOf(current));
+  history.replaceState(historyOf(current), '', addressOf(sure(current)));
   return restoreFromUrl();
 }
 
+/** @param {number} way */
 function stepHit(way) {
   const next = wall.hits[wall.hits.findIndex(({ id }) => id === viewer.id) + way];
   if (next) openHit(next.id);
 }
 
+/** @param {File[]} files */
 async function take(files) {
   if (readAddress().view) await leaveView();
   if (!current) return;
@@ -219,7 +237,7 @@ async function take(files) {
     await newSearch({ query: { file: files[0], name: files[0].name } });
     return;
   }
-  const tell = (done, all) => tellError(`Adding picture ${done} of ${all}.`);
+  const tell = (/** @type {number} */ done, /** @type {number} */ all) => tellError(`Adding picture ${done} of ${all}.`);
   const problems = await addPictures(current.collection ?? 'photos', known.length > 0, files, tell).catch((error) => [error.message]);
   if (problems.length < files.length) await start();
   tellError(problems.slice(0, 3).join(' '));
@@ -233,7 +251,8 @@ function leaveView() {
   return restoreFromUrl();
 }
 
-/** Shows or leaves one of the `later` views. */
+/** Shows or leaves one of the `later` views.
+ * @param {string} name @param {ReturnType<typeof readAddress>} address */
 async function showLater(name, { view, kind, state }) {
   if (view !== name) return later[name]?.then((loaded) => loaded?.leave());
   // Earlier answers may have pictures that are hidden now.
@@ -256,12 +275,13 @@ async function showLater(name, { view, kind, state }) {
 async function firstFull() {
   for (const { name } of known.slice(0, 10)) {
     await refresh(name);
-    if (info(name).image_count !== 0) return name;
+    if (info(name)?.image_count !== 0) return name;
   }
   return known[0]?.name;
 }
 
-/** Shows the state in the URL. Restores earlier states. `ahead`: the promised answer, if the search has started already. */
+/** Shows the state in the URL. Restores earlier states. `ahead`: the promised answer, if the search has started already.
+ * @param {Going['ahead']} [ahead] */
 async function restoreFromUrl(ahead) {
   const to = readAddress();
   for (const view of ['search', 'cluster', ...Object.keys(later)]) {
@@ -288,13 +308,13 @@ async function restoreFromUrl(ahead) {
     turn += 1;
     running?.abort();
     document.body.classList.remove('busy');
-    await wall.prepare(state.answer.hits, state.collection);
+    await wall.prepare(state.answer.hits, sure(state.collection));
     render(state);
   } else if (to.show === null) {
-    showPlace(known, current.collection);
+    showPlace(known, state.collection);
     const close = () => {
       viewer.close();
-      scrollTo({ top: current.scroll ?? 0, behavior: 'instant' });
+      scrollTo({ top: sure(current).scroll ?? 0, behavior: 'instant' });
       if (was !== null) wall.focus(was);
     };
     await travel(was === null ? null : viewer.picture, close, () => $('img', wall.tile(was) ?? $('#drop')));
@@ -318,7 +338,7 @@ async function start() {
   } catch (error) {
     clearInterval(late);
     if (!current) showInvitation(panel, {});
-    tellProblem(error, start);
+    tellProblem(/** @type {Problem} */ (error), start);
     return;
   }
   current = null;

@@ -1,8 +1,11 @@
 // Moves between pictures with the arrow keys. Rows have different numbers of pictures.
 
-/** The picture to which a key leads from picture `at`; null for other keys. `box(i)` is the rectangle of picture `i`. */
+/** The picture to which a key leads from picture `at`; null for other keys. `box(i)` is the rectangle of picture `i`.
+ * @param {string} key @param {number} at @param {number} placed @param {(i: number) => DOMRect} box */
 export function stepTo(key, at, placed, box) {
+  /** @param {number} i */
   const across = (i) => box(i).left + box(i).width / 2;
+  /** @param {number} step */
   const vertical = (step) => {
     const [top, middle] = [box(at).top, across(at)];
     let best = at;
@@ -16,6 +19,7 @@ export function stepTo(key, at, placed, box) {
     }
     return best;
   };
+  /** @type {Record<string, () => number>} */
   const ways = { ArrowRight: () => at + 1, ArrowLeft: () => at - 1, ArrowDown: () => vertical(1), ArrowUp: () => vertical(-1), Home: () => 0, End: () => placed - 1 };
   return ways[key] ? Math.max(0, Math.min(placed - 1, ways[key]())) : null;
 }

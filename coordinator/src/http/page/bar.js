@@ -1,41 +1,47 @@
 // The bar at the top: the collection, the words, the filter.
 import { facetsOf, showFacets } from './facets.js';
-import { $, byTouch, el, plural, withCommands } from './ui.js';
+import { $, byTouch, el, plural, sure, withCommands } from './ui.js';
 
-/** Collections whose models have refused a search by words. One with other models may take them. */
+/** Collections whose models have refused a search by words. One with other models may take them. @type {Set<string>} */
 const wordless = new Set();
+/** @param {Partial<Rest.Collection>} collection */
 const withModels = ({ name, vectors = [] } = {}) => `${name} ${vectors.map(({ id, state }) => id + state)}`;
 
-/** Shows an error below its field, `text` or `filter`. */
+/** Shows an error below its field, `text` or `filter`.
+ * @param {'text' | 'filter'} field */
 export function fieldError(field, message = '') {
   const place = $(`#${field}-error`);
   place.hidden = !message;
   place.replaceChildren(...withCommands(message));
-  $(`#${field}`).setAttribute('aria-invalid', Boolean(message));
+  $(`#${field}`).setAttribute('aria-invalid', `${Boolean(message)}`);
   if (message) $('#facets').hidden = true;
 }
 
-/** Sets a field's value, unless the user is editing it. `defaultValue` is the last submitted or shown value. */
+/** Sets a field's value, unless the user is editing it. `defaultValue` is the last submitted or shown value.
+ * @param {HTMLInputElement} field @param {string} value */
 function fill(field, value) {
   if (field === document.activeElement && ![value, field.defaultValue].includes(field.value)) return;
   field.value = value;
   field.defaultValue = value;
 }
 
+/** @param {Rest.Collection} [collection] */
 const invite = (collection) => {
   $('#text').placeholder = wordless.has(withModels(collection)) ? 'Words are not understood here' : byTouch() ? 'Describe it' : 'Describe it, or drop a picture';
 };
 
-/** Shows that the server has refused a search by words. `collection` is as the server describes it. */
+/** Shows that the server has refused a search by words. `collection` is as the server describes it.
+ * @param {Rest.Collection | undefined} collection @param {string} text @param {Problem} error */
 export function refuseWords(collection, text, error) {
-  const none = error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason);
+  const none = error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason ?? '');
   if (none) wordless.add(withModels(collection));
   fill($('#text'), none ? '' : text);
   invite(collection);
   fieldError('text', error.message.replace(' COLLECTION ', ` ${collection?.name} `));
 }
 
-/** Shows the collections, and what is known of the chosen one. */
+/** Shows the collections, and what is known of the chosen one.
+ * @param {Rest.Collection[]} known @param {Maybe<string>} collection */
 export function showPlace(known, collection) {
   const chosen = known.find(({ name }) => name === collection);
   const total = Number(chosen?.image_count ?? NaN);
@@ -44,13 +50,13 @@ export function showPlace(known, collection) {
   $('#to-events').hidden = !known.length;
   const list = $('#collection');
   // Replacing the options would close an open list.
-  const names = ({ name, value }) => name || value;
-  if (`${known.map(names)}` !== `${[...list].map(names)}`) list.replaceChildren(...known.map(({ name }) => el('option', { value: name }, name)));
-  list.value = collection;
+  if (`${known.map(({ name }) => name)}` !== `${[...list.options].map(({ value }) => value)}`) list.replaceChildren(...known.map(({ name }) => el('option', { value: name }, name)));
+  list.value = collection ?? '';
   $('#count').textContent = Number.isNaN(total) ? '' : plural(total, 'picture');
   invite(chosen);
 }
 
+/** @param {Rest.Collection[]} known @param {State} state */
 export function showBar(known, { collection, filter, text }) {
   showPlace(known, collection);
   fill($('#text'), text);
@@ -59,12 +65,21 @@ export function showBar(known, { collection, filter, text }) {
   fieldError('filter');
 }
 
+/**
+ * @typedef {object} Filtering
+ * @property {(filter: string) => void} narrow
+ * @property {() => { collection: Maybe<string>, captioned?: string, ids: string[] }} sample
+ * @property {(name: string) => Promise<void>} caption
+ */
+
+/** @param {Filtering} filtering */
 function startFilter({ narrow, sample, caption }) {
   const [form, field, facets] = [$('#only'), $('#filter'), $('#facets')];
   const apply = () => {
     field.defaultValue = field.value;
     narrow(field.value.trim());
   };
+  /** @param {string} filter */
   const write = (filter) => {
     field.value = filter;
     apply();
@@ -76,6 +91,7 @@ function startFilter({ narrow, sample, caption }) {
     if (first) first.click();
     else apply();
   });
+  /** @type {import('./facets.js').Facet[]} */
   let found = [];
   const draw = () => {
     if (!form.contains(document.activeElement) || !$('#filter-error').hidden) return;
@@ -84,7 +100,7 @@ function startFilter({ narrow, sample, caption }) {
   };
   const offer = async () => {
     const { collection, ids } = sample();
-    found = await facetsOf(collection, ids);
+    found = await facetsOf(sure(collection), ids);
     draw();
   };
   field.addEventListener('input', () => {
@@ -96,13 +112,14 @@ function startFilter({ narrow, sample, caption }) {
   // The field keeps the focus after a click on a value, so that the values stay visible.
   facets.addEventListener('pointerdown', (event) => event.preventDefault());
   form.addEventListener('focusout', ({ relatedTarget }) => {
-    if (form.contains(relatedTarget)) return;
+    if (form.contains(/** @type {Node | null} */ (relatedTarget))) return;
     facets.hidden = true;
     if (field.value !== field.defaultValue) apply();
   });
-  form.addEventListener('keydown', ({ key }) => key === 'Escape' && document.activeElement.blur());
+  form.addEventListener('keydown', ({ key }) => key === 'Escape' && /** @type {HTMLElement} */ (document.activeElement).blur());
 }
 
+/** @param {Filtering & { choose(collection: string): void, ask(text: string): void }} actions */
 export function startBar({ choose, ask, ...filtering }) {
   const field = $('#text');
   $('#ask').addEventListener('submit', (event) => {
@@ -121,5 +138,5 @@ export function startBar({ choose, ask, ...filtering }) {
     hit.focus();
   });
   startFilter(filtering);
-  $('#collection').addEventListener('change', (event) => choose(event.target.value));
+  $('#collection').addEventListener('change', () => choose($('#collection').value));
 }

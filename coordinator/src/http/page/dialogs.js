@@ -1,6 +1,6 @@
 // The dialogs for the API key and for a missing setting, and the keyboard shortcuts.
 import { access } from './api.js';
-import { $, copy } from './ui.js';
+import { $, copy, targetOf } from './ui.js';
 
 /** Asks the user for an API key; null if the user enters none. */
 access.ask = (refused) => new Promise((resolve) => {
@@ -31,7 +31,7 @@ access.explain = ({ status, message }) => {
 /** Letters are not shortcuts. Typed letters go into the search field, wherever the focus is. */
 export function startKeys() {
   addEventListener('keydown', (event) => {
-    if (event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input:not([type=checkbox]), select') || $('dialog[open], .away')) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || targetOf(event).matches('input:not([type=checkbox]), select') || $('dialog[open], .away')) return;
     if (event.key === '?') $('#keys').showModal();
     if (!/^[\p{L}/]$/u.test(event.key)) return;
     $('#text').focus();

@@ -1,15 +1,26 @@
 // Two pictures of a group, aligned and in the same place, so that their differences show when one replaces the other.
-import { el, say, write } from './ui.js';
+import { el, say, sure, write } from './ui.js';
 import { described, fateOf } from './duplicate_cards.js';
 import { WHOLE, between, corners, loaded, square, svg } from './duplicate_picture.js';
 
-/** A button with its key. */
+/** A button with its key.
+ * @param {string} key @param {string} text @param {() => void} onclick */
 export const keyed = (key, text, onclick, className = 'key') => el('button', { className, onclick, 'aria-keyshortcuts': key }, el('kbd', { 'aria-hidden': true }, key), el('span', {}, text));
 
 export class Flip {
-  /** `keep(image)` is called when the user wants the picture that is shown. */
+  /** @type {Group | undefined} */ group;
+  /** @type {Rest.Duplicate[]} */ pair = [];
+  /** @type {{ src: string, ratio: number, original: string | null }[]} */ pictures = [];
+  /** @type {SVGElement[]} */ layers = [];
+  shown = 1;
+  stage = el('div', { className: 'aligned', onclick: () => this.flip() });
+  name = el('h2', { id: 'flip-name' });
+  words = el('p');
+
+  /** `keep(image)` is called when the user wants the picture that is shown.
+   * @param {(image: Rest.Duplicate) => void} keep */
   constructor(keep) {
-    Object.assign(this, { stage: el('div', { className: 'aligned', onclick: () => this.flip() }), name: el('h2', { id: 'flip-name' }), words: el('p') });
+    /** @type {Record<string, () => void>} */
     this.keys = { f: () => this.flip(), a: () => this.#swap(), k: () => keep(this.pair[this.shown]) };
     Object.assign(this.keys, { arrowleft: this.keys.f, arrowright: this.keys.f });
     this.root = el('dialog', { id: 'flip', 'aria-labelledby': 'flip-name' }, this.stage,
@@ -18,7 +29,8 @@ export class Flip {
       el('button', { className: 'close', 'aria-label': 'Close', onclick: () => this.root.close() }, '×'));
   }
 
-  /** Lays `other` over `base`, which stays upright. */
+  /** Lays `other` over `base`, which stays upright.
+   * @param {string} collection @param {Group} group @param {Rest.Duplicate} base @param {Rest.Duplicate} other */
   async show(collection, group, base, other) {
     const pictures = await Promise.all([base, other].map(({ id }) => loaded(collection, id)));
     if (pictures.includes(null)) return say('Both pictures need a thumbnail for that.', { shown: true });
@@ -54,10 +66,10 @@ export class Flip {
 
   #name() {
     const image = this.pair[this.shown];
-    this.layers.forEach((layer, i) => layer.setAttribute('visibility', i === this.shown ? 'visible' : 'hidden'));
+    for (const [i, layer] of this.layers.entries()) layer.setAttribute('visibility', i === this.shown ? 'visible' : 'hidden');
     write(this.name, image.id);
     this.words.className = `fate ${image.keep ? 'stays' : ''}`;
-    this.words.replaceChildren(el('b', {}, fateOf(image)), ' ', described(this.group, image));
+    this.words.replaceChildren(el('b', {}, fateOf(image)), ' ', described(sure(this.group), image));
     say(image.id);
   }
 }

@@ -1,24 +1,32 @@
 // The button that starts the search for duplicates, and the progress of that job.
 import { at, jobs, json, posted } from './api.js';
 import { fill, hasEnded, phrases } from './jobs.js';
-import { el, say, write } from './ui.js';
+import { el, say, sure, write } from './ui.js';
 import { refusal } from './duplicate_list.js';
 
 const EVERY = 700;
 
 export class Finder {
-  /** `ended()` is called when a job has ended, `tell(message)` when it cannot be started. */
+  /** @type {Maybe<string>} */ collection = null;
+  /** @type {Maybe<Rest.Job>} */ job = null;
+  words = el('span');
+  bar = el('progress', { hidden: true });
+
+  /** `ended()` is called when a job has ended, `tell(message)` when it cannot be started.
+   * @param {{ ended(): void, tell(message: string): void }} actions */
   constructor({ ended, tell }) {
-    Object.assign(this, { ended, tell, collection: null, job: null, words: el('span'), bar: el('progress', { hidden: true }) });
+    this.ended = ended;
+    this.tell = tell;
     this.button = el('button', { id: 'find', onclick: () => this.start() });
     this.root = el('div', { className: 'finder' }, this.button, this.words, this.bar);
   }
 
   get isRunning() {
-    return Boolean(this.job) && !hasEnded(this.job);
+    return this.job ? !hasEnded(this.job) : false;
   }
 
-  /** Follows the newest job of a collection; null for none. */
+  /** Follows the newest job of a collection; null for none.
+   * @param {Maybe<string>} collection */
   async follow(collection) {
     clearTimeout(this.timer);
     Object.assign(this, { collection, job: null });
@@ -31,36 +39,40 @@ export class Finder {
     if (this.isRunning) return;
     this.tell('');
     try {
-      const job = await json(at(collection, '/duplicates'), posted({}));
+      /** @type {Rest.Job} */
+      const job = await json(at(sure(collection), '/duplicates'), posted({}));
       if (collection !== this.collection) return;
       say('Looking for duplicates.');
       this.#show(job);
       if (hasEnded(job)) this.ended();
     } catch (error) {
-      this.tell(refusal(error, 'look for duplicates'));
+      this.tell(refusal(/** @type {Problem} */ (error), 'look for duplicates'));
     }
   }
 
-  /** `isFirst`: whether the button is all that the user can do. */
+  /** `isFirst`: whether the button is all that the user can do.
+   * @param {boolean} isFirst */
   invite(isFirst) {
     this.button.className = isFirst ? 'main' : 'plain';
     write(this.button, this.isRunning ? 'Looking' : isFirst && this.job?.state !== 'done' ? 'Find duplicates' : 'Look again');
     // A disabled button would lose the focus.
-    this.button.ariaDisabled = this.isRunning;
+    this.button.ariaDisabled = `${this.isRunning}`;
   }
 
+  /** @param {Maybe<Rest.Job>} job */
   #show(job) {
     clearTimeout(this.timer);
     this.job = job;
     this.invite(this.button.className === 'main');
-    write(this.words, this.isRunning ? [...phrases(job), job.problem].filter(Boolean).join(', ') : '');
+    write(this.words, job && this.isRunning ? [...phrases(job), job.problem].filter(Boolean).join(', ') : '');
     if (job) fill(this.bar, job);
     this.bar.hidden = !this.isRunning;
-    if (this.isRunning) this.timer = setTimeout(() => this.#ask(job), EVERY);
+    if (job && this.isRunning) this.timer = setTimeout(() => this.#ask(job), EVERY);
   }
 
+  /** @param {Rest.Job} before */
   async #ask(before) {
-    const job = await json(`v1/jobs/${before.job_id}`, { quiet: true }).catch(({ passing }) => (passing ? before : null));
+    const job = await /** @type {Promise<Rest.Job>} */ (json(`v1/jobs/${before.job_id}`, { quiet: true })).catch(({ passing }) => (passing ? before : null));
     if (before !== this.job) return;
     this.#show(job);
     if (!this.isRunning) this.ended();

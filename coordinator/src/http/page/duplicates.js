@@ -1,5 +1,5 @@
 // The view of the duplicates: their classes, what can be done with a whole class, and one group at a time.
-import { $, count, el, plural, say, write } from './ui.js';
+import { $, count, el, plural, say, sure, targetOf, write } from './ui.js';
 import { Finder } from './duplicate_job.js';
 import { GroupList, pageOf, refusal } from './duplicate_list.js';
 import { Review } from './duplicate_review.js';
@@ -10,32 +10,48 @@ const CLASSES = {
   part_of: ['Part of', 'Cut out of a picture, or pasted into one.'],
   another_shot: ['Other shots', 'Alike, but no copies. Omma never proposes to hide them.'],
 };
+const KINDS = /** @type {Rest.CopyKind[]} */ (Object.keys(CLASSES));
 const SAFE = 'No file is ever touched. Hidden pictures are only left out of searches.';
 /** Most changes that can be undone. */
 const UNDONE = 200;
 
 class DuplicatesView {
-  /** `changed()` is called when searches may have other hits. */
+  /** @type {Maybe<string>} */ collection = null;
+  /** @type {GroupList | null} */ list = null;
+  /** @type {Undo[]} */ past = [];
+  /** @type {Maybe<string>} */ before;
+  busy = false;
+  stopped = false;
+  turn = 0;
+  title = el('h1');
+  lead = el('p');
+  meaning = el('p');
+  last = el('span', { id: 'last' });
+  problem = el('p', { className: 'problem', role: 'alert', hidden: true });
+
+  /** `changed()` is called when searches may have other hits.
+   * @param {HTMLElement} root @param {() => void} changed */
   constructor(root, changed) {
-    Object.assign(this, { root, changed, collection: null, list: null, past: [], busy: false, turn: 0 });
+    this.root = root;
+    this.changed = changed;
     this.finder = new Finder({ ended: () => this.#found(), tell: (message) => this.#tell(message) });
     this.review = new Review({ act: (...all) => this.#act(...all), done: (...all) => this.#done(...all), undo: () => this.#undo(), rejoin: () => this.#rejoin() });
-    this.tabs = Object.entries(CLASSES).map(([kind, [name]]) => el('a', { href: `#/duplicates/${kind}`, kind }, el('b'), ' ', el('span', {}, name), ' ', el('small')));
-    this.open = el('input', { id: 'undecided', type: 'checkbox', checked: true, onchange: () => this.#load(this.list.kind) });
-    this.all = Object.fromEntries(['hide', 'show'].map((how) => [how, el('button', { id: `${how}-all`, className: 'plain', onclick: () => this.#decideAll(how) })]));
-    Object.assign(this, { title: el('h1'), lead: el('p'), meaning: el('p'), last: el('span', { id: 'last' }), problem: el('p', { className: 'problem', role: 'alert', hidden: true }) });
+    this.tabs = KINDS.map((kind) => el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CLASSES[kind][0]), ' ', el('small')));
+    this.open = el('input', { id: 'undecided', type: 'checkbox', checked: true, onchange: () => this.#load(this.list?.kind) });
+    this.all = Object.fromEntries(/** @type {const} */ (['hide', 'show']).map((how) => [how, el('button', { id: `${how}-all`, className: 'plain', onclick: () => this.#decideAll(how) })]));
     root.replaceChildren(
       el('div', { className: 'top' }, el('div', {}, this.title, this.lead), el('nav', { 'aria-label': 'Kinds of duplicates' }, ...this.tabs), this.finder.root),
       el('div', { className: 'class' }, this.meaning, el('p', { className: 'acts' }, this.last, this.all.hide, this.all.show, el('label', {}, this.open, 'Only undecided'))),
       this.problem, this.review.root);
     root.className = 'loading';
     addEventListener('keydown', (event) => {
-      if (root.hidden || root.className || event.ctrlKey || event.metaKey || event.altKey || event.target.matches('select') || $('dialog[open]:not(#flip)')) return;
+      if (root.hidden || root.className || event.ctrlKey || event.metaKey || event.altKey || targetOf(event).matches('select') || $('dialog[open]:not(#flip)')) return;
       if (this.review.press(event)) event.preventDefault();
     });
   }
 
-  /** Without a `kind`, shows the first class that has something left to hide. */
+  /** Without a `kind`, shows the first class that has something left to hide.
+   * @param {string | undefined} collection @param {string} [kind] */
   async show(collection, kind) {
     this.before ??= document.title;
     document.title = 'Duplicates – Omma';
@@ -57,25 +73,29 @@ class DuplicatesView {
     this.review.flip.root.close();
   }
 
+  /** @param {Maybe<string>} wanted */
   async #load(wanted) {
     const { collection } = this;
-    const mine = (this.turn += 1);
+    const mine = ++this.turn;
     if (!collection) return;
     try {
-      const counts = Object.hasOwn(CLASSES, wanted) ? null : (await pageOf(collection, { page_size: 1 })).counts;
-      const first = (isFit) => Object.keys(CLASSES).find((kind) => counts.some((one) => one.kind === kind && isFit(one)));
-      const kind = counts ? first((one) => one.image_count > one.hidden_count) ?? first((one) => one.image_count) ?? 'identical' : wanted;
+      const named = KINDS.find((kind) => kind === wanted);
+      const counts = named ? [] : (await pageOf(collection, { page_size: 1 })).counts;
+      /** @param {(one: Rest.KindCount) => unknown} isFit */
+      const first = (isFit) => KINDS.find((kind) => counts.some((one) => one.kind === kind && isFit(one)));
+      const kind = named ?? first((one) => one.image_count > one.hidden_count) ?? first((one) => one.image_count) ?? 'identical';
       if (mine !== this.turn) return;
       if (this.list) this.list.dropped = true;
       this.list = new GroupList(collection, kind, this.open.checked);
       await this.review.show(this.list, 0);
       if (mine === this.turn) this.#draw();
     } catch (error) {
-      if (mine === this.turn) this.#tell(error.message);
+      if (mine === this.turn) this.#tell(/** @type {Error} */ (error).message);
     }
   }
 
-  #draw(counts = this.list.counts) {
+  #draw(counts = sure(this.list).counts) {
+    /** @param {string} kind */
     const of = (kind) => counts.find((one) => one.kind === kind) ?? { image_count: 0, hidden_count: 0 };
     const copies = ['identical', 'same_picture', 'part_of'].reduce((sum, kind) => sum + of(kind).image_count, 0);
     const isEmpty = !counts.some(({ image_count: n }) => n);
@@ -87,12 +107,12 @@ class DuplicatesView {
     write(this.title, isNew ? 'Which pictures are here twice?' : copies ? plural(copies, 'duplicate') : 'No duplicates');
     write(this.lead, isNew ? `Omma finds copies, even if they are smaller, turned or cropped, and proposes which to keep. ${SAFE}` : SAFE);
     if (!this.collection) return;
-    const { kind } = this.list;
-    for (const tab of this.tabs) {
-      const { image_count: n, hidden_count: hidden } = of(tab.kind);
-      tab.ariaCurrent = tab.kind === kind ? 'page' : null;
-      write(tab.firstChild, count(n));
-      write(tab.lastChild, hidden ? `${count(hidden)} hidden` : '');
+    const { kind } = sure(this.list);
+    for (const [i, tab] of this.tabs.entries()) {
+      const { image_count: n, hidden_count: hidden } = of(KINDS[i]);
+      tab.ariaCurrent = KINDS[i] === kind ? 'page' : null;
+      write($('b', tab), count(n));
+      write($('small', tab), hidden ? `${count(hidden)} hidden` : '');
     }
     write(this.meaning, CLASSES[kind][1]);
     const { image_count: n, hidden_count: hidden } = of(kind);
@@ -102,15 +122,17 @@ class DuplicatesView {
 
   async #found() {
     this.changed();
-    await this.#load(this.root.className ? null : this.list.kind);
+    await this.#load(this.root.className ? null : this.list?.kind);
     say(`${this.title.textContent}.`);
   }
 
+  /** @param {string} message */
   #tell(message) {
     Object.assign(this.problem, { textContent: message, hidden: !message });
     if (message && this.problem.getBoundingClientRect().top < 60) say(message, { shown: true });
   }
 
+  /** @param {string} what @param {() => Promise<void>} work */
   async #act(what, work) {
     if (this.busy) return;
     this.busy = true;
@@ -122,10 +144,11 @@ class DuplicatesView {
     if (this.collection && !this.root.className) this.#draw();
   }
 
-  /** Notes a change. `undo()` takes it back, and returns whether the page is up to date then. */
+  /** Notes a change. `undo()` takes it back, and returns whether the page is up to date then.
+   * @param {string} words @param {Undo} [undo] */
   #done(words, undo) {
     if (undo) this.past = [...this.past.slice(1 - UNDONE), undo];
-    this.review.buttons.u.ariaDisabled = !this.past.length;
+    this.review.buttons.u.ariaDisabled = `${!this.past.length}`;
     write(this.last, words);
     if (!words) return;
     say(words);
@@ -135,7 +158,7 @@ class DuplicatesView {
   #undo() {
     if (!this.past.length) return;
     this.#act('undo this', async () => {
-      if (!(await this.past.at(-1)())) await this.#load(this.list.kind);
+      if (!(await sure(this.past.at(-1))())) await this.#load(this.list?.kind);
       this.past.pop();
       this.#done('Undone.');
     });
@@ -147,14 +170,16 @@ class DuplicatesView {
     return true;
   }
 
-  /** A second click stops it. */
+  /** A second click stops it.
+   * @param {'hide' | 'show'} how */
   #decideAll(how) {
-    const { list, all: { [how]: button } } = this;
+    const [list, button] = [sure(this.list), this.all[how]];
     this.stopped = this.busy;
     if (button.ariaDisabled === 'true') return;
     this.#act(how === 'hide' ? 'hide pictures' : 'show pictures again', async () => {
-      const ids = [];
+      /** @type {string[]} */ const ids = [];
       const words = () => (how === 'hide' ? `Hid ${plural(ids.length, 'picture')}.` : `${plural(ids.length, 'picture')} shown again.`);
+      /** @param {string[]} some */
       const tell = (some) => {
         ids.push(...some);
         write(this.last, words());
@@ -165,10 +190,11 @@ class DuplicatesView {
         if (!ids.length) this.#done('Nothing is left for that.');
       } finally {
         if (ids.length) this.#done(words(), () => list.decideMany(how === 'hide' ? 'show' : 'hide', ids));
-        if (ids.length) await this.#load(this.list.kind);
+        if (ids.length) await this.#load(this.list?.kind);
       }
     });
   }
 }
 
+/** @param {HTMLElement} root @param {() => void} changed */
 export const open = (root, changed) => new DuplicatesView(root, changed);

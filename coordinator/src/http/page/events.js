@@ -1,8 +1,8 @@
 // The live wall: the subscriptions of a collection, and the pictures that arrive for one of them.
-import { at, base64, images, json, posted } from './api.js';
+import { at, base64, images, json, params, posted } from './api.js';
 import { cutOut } from './crop.js';
 import { addressOf } from './route.js';
-import { $, el, plural, say, write } from './ui.js';
+import { $, el, plural, say, sure, write } from './ui.js';
 
 /** Most pictures on the wall. */
 const KEPT = 120;
@@ -10,11 +10,15 @@ const KEPT = 120;
 const EARLIER_PAGES = 20;
 const PAGE_SIZE = 1000;
 
+/** @param {number} ms */
 const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
+/** @param {string} collection @param {string} name */
 const pathOf = (collection, name, rest = '') => at(collection, `/subscriptions/${encodeURIComponent(name)}${rest}`);
+/** @param {Rest.Subscription} subscription */
 const about = ({ text, image_id: id }) => (text ? `“${text}”` : `pictures like ${id.split('/').pop() || 'the one it was given'}`);
 
-/** A free name for a subscription to these words, or this file name. */
+/** A free name for a subscription to these words, or this file name.
+ * @param {string} words @param {Rest.Subscription[]} taken */
 function nameFor(words, taken) {
   const stem = words.toLowerCase().normalize('NFD').replace(/\p{M}|\.\w+$/gu, '').match(/[a-z0-9]+/g)?.join('-').slice(-40).replace(/^-/, '') ?? 'watch';
   for (let n = 1; ; n += 1) {
@@ -23,55 +27,72 @@ function nameFor(words, taken) {
   }
 }
 
-/** The picture of a search, as a subscription takes it. */
-async function pictureOf({ query: { like, file }, image, part }) {
+/** The picture of a search, as a subscription takes it.
+ * @param {State} state */
+async function pictureOf({ query, image, part }) {
+  const { like, file } = sure(query);
   if (file) return { picture: await base64(image ? await cutOut(image, part) : file) };
   return { image_id: like, ...(part && { box: { left: part.x, top: part.y, width: part.w, height: part.h } }) };
 }
 
+/** @param {string} collection @param {Rest.Event} event @param {string} [small] */
 function tile(collection, { id, score, time }, small) {
   const when = new Date(time);
-  const shown = when.toLocaleString('en-GB', { dateStyle: Date.now() - when > 432e5 ? 'medium' : undefined, timeStyle: 'medium' });
+  const shown = when.toLocaleString('en-GB', { dateStyle: Date.now() - when.getTime() > 432e5 ? 'medium' : undefined, timeStyle: 'medium' });
   const picture = small ? el('img', { alt: '', src: `data:image/jpeg;base64,${small}` }) : el('span', { className: 'nothing' }, 'No picture');
   const link = el('a', { href: addressOf({ collection, query: { like: id }, marks: [], models: [] }) }, picture, el('b', {}, id));
   return el('li', {}, link, el('small', {}, el('time', { dateTime: time }, shown), ` · score ${score.toFixed(2)}`));
 }
 
 class EventsView {
+  collection = '';
+  /** @type {State | undefined} */ search;
+  /** @type {Rest.Subscription[]} */ all = [];
+  /** @type {Maybe<string>} */ before;
+  title = el('h1');
+  lead = el('p');
+  tabs = el('nav', { 'aria-label': 'Subscriptions' });
+  wall = el('ol', { 'aria-label': 'Pictures that have arrived' });
+  problem = el('p', { id: 'problem', role: 'alert', hidden: true });
+  narrowed = el('small');
+
+  /** @param {HTMLElement} root */
   constructor(root) {
-    Object.assign(this, { root, all: [], title: el('h1'), lead: el('p'), tabs: el('nav', { 'aria-label': 'Subscriptions' }) });
-    Object.assign(this, { wall: el('ol', { 'aria-label': 'Pictures that have arrived' }), problem: el('p', { id: 'problem', role: 'alert', hidden: true }) });
+    this.root = root;
     const words = el('input', { id: 'watch', type: 'search', maxLength: 1000, required: true, placeholder: 'Describe what to watch for', 'aria-label': 'Describe what to watch for' });
+    /** @param {Event} event */
     const submit = async (event) => {
       event.preventDefault();
       if (await this.#create(words.value, async () => ({ text: words.value.trim() }))) words.value = '';
     };
-    this.same = el('button', { id: 'watch-same', className: 'plain', onclick: () => this.#create((this.search.query.like ?? this.search.query.name).split('/').pop(), () => pictureOf(this.search)) });
+    this.same = el('button', { id: 'watch-same', className: 'plain', onclick: () => this.#createSame() });
     this.remove = el('button', { id: 'unwatch', className: 'plain', onclick: () => this.#delete() }, 'Stop watching');
-    Object.assign(this, { words, narrowed: el('small') });
+    this.words = words;
     root.replaceChildren(
       el('div', { className: 'head' }, el('div', {}, this.title, this.lead), el('form', { onsubmit: submit }, words, el('button', { className: 'main', type: 'submit' }, 'Watch'), this.same, this.narrowed)),
       el('div', { className: 'tabs' }, this.tabs, this.remove), this.problem, this.wall);
   }
 
-  /** Without a `name`, shows the newest subscription. `search`: the state of the page, whose query it offers to watch for. */
+  /** Without a `name`, shows the newest subscription. `search`: the state of the page, whose query it offers to watch for.
+   * @param {string | undefined} collection @param {string} [name] */
   async show(collection, name, search = this.search) {
     this.reading?.abort();
-    const { signal } = (this.reading = new AbortController());
+    this.reading = new AbortController();
+    const { signal } = this.reading;
     this.before ??= document.title;
     document.title = 'Live – Omma';
-    if (search !== this.search) this.words.value = search.text;
+    if (search !== this.search) this.words.value = sure(search).text;
     Object.assign(this, { collection, search });
     this.wall.replaceChildren();
     this.#tell('');
     try {
-      this.all = collection ? (await json(at(collection, '/subscriptions'), { signal })).subscriptions : [];
+      this.all = collection ? /** @type {Rest.Subscriptions} */ (await json(at(collection, '/subscriptions'), { signal })).subscriptions : [];
       this.chosen = this.all.find((one) => one.name === name) ?? this.all.at(-1);
       this.#draw();
       if (name && name !== this.chosen?.name) this.#tell(`There is no subscription ${name} here.`);
       if (this.chosen) await this.#follow(this.chosen, signal);
     } catch (error) {
-      if (!signal.aborted) this.#tell(error.message);
+      if (!signal.aborted) this.#tell(/** @type {Error} */ (error).message);
     }
   }
 
@@ -82,23 +103,27 @@ class EventsView {
   }
 
   #draw() {
-    const { chosen, search: { query, filter } } = this;
+    const { chosen } = this;
+    const { query, filter } = sure(this.search);
     this.root.className = chosen ? '' : 'first';
     write(this.title, chosen ? `Watching for ${about(chosen)}` : 'Be told when something arrives');
     write(this.lead, chosen ? '' : 'Each picture that is stored from now on and fits appears here, within a second.');
     Object.assign(this.same, { hidden: !query, textContent: 'Or watch for the picture of your search' });
     write(this.narrowed, filter && `Only where ${filter}, as in your search.`);
-    this.tabs.replaceChildren(...this.all.map(({ name }) => el('a', { href: `#/events/${name}`, ariaCurrent: name === chosen.name ? 'page' : null }, name)));
+    this.tabs.replaceChildren(...this.all.map(({ name }) => el('a', { href: `#/events/${name}`, ariaCurrent: name === chosen?.name ? 'page' : null }, name)));
   }
 
-  /** Reads the events until `signal` ends that. */
+  /** Reads the events until `signal` ends that.
+   * @param {Rest.Subscription} subscription @param {AbortSignal} signal */
   async #follow({ name, filter }, signal) {
     const { collection } = this;
+    /** @type {[Params, Rest.Event[], number, number]} */
     let [from, waiting, seen, pages] = [{}, [], 0, 0];
     const count = () => write(this.lead, `${seen ? `${plural(seen, 'picture')} so far` : 'Nothing has arrived yet'}${typeof filter === 'string' ? `, where ${filter}` : ''}.`);
     while (!signal.aborted) {
       try {
-        const page = await json(pathOf(collection, name, `/events?${new URLSearchParams({ ...from, page_size: PAGE_SIZE })}`), { signal });
+        /** @type {Rest.Events} */
+        const page = await json(pathOf(collection, name, `/events?${params({ ...from, page_size: PAGE_SIZE })}`), { signal });
         const isBehind = page.events.length === PAGE_SIZE;
         from = { cursor: page.cursor, wait: isBehind ? 0 : 15 };
         waiting = [...waiting, ...page.events].slice(-KEPT);
@@ -113,7 +138,8 @@ class EventsView {
         if (!isBehind && waiting.length) await this.#add(waiting, signal);
         if (!isBehind) waiting = [];
         count();
-      } catch (error) {
+      } catch (thrown) {
+        const error = /** @type {Problem} */ (thrown);
         if (!error.passing) throw error;
         this.#tell(`${error.message} Trying again.`, true);
         await pause(2000);
@@ -121,19 +147,22 @@ class EventsView {
     }
   }
 
+  /** @param {Rest.Event[]} events @param {AbortSignal} signal */
   async #add(events, signal) {
     const { collection } = this;
     const found = await images(collection, [...new Set(events.map(({ id }) => id))]);
     signal.throwIfAborted();
     const small = new Map(found.map(({ id, thumbnail }) => [id, thumbnail]));
     this.wall.prepend(...events.map((event) => tile(collection, event, small.get(event.id))).reverse());
-    while (this.wall.children.length > KEPT) this.wall.lastChild.remove();
+    while (this.wall.children.length > KEPT) this.wall.lastChild?.remove();
     say(`${plural(events.length, 'new picture')}.`);
   }
 
-  /** Subscribes to what `target()` gives, and returns whether that has worked. */
+  /** Subscribes to what `target()` gives, and returns whether that has worked.
+   * @param {string} words @param {() => Promise<object>} target */
   async #create(words, target) {
-    const { collection, search: { filter, models } } = this;
+    const { collection } = this;
+    const { filter, models } = sure(this.search);
     const name = nameFor(words, this.all);
     try {
       const asked = await target();
@@ -141,13 +170,20 @@ class EventsView {
       location.hash = `#/events/${name}`;
       return true;
     } catch (error) {
-      this.#tell(error.message);
+      this.#tell(/** @type {Error} */ (error).message);
       return false;
     }
   }
 
+  #createSame() {
+    const search = sure(this.search);
+    const query = sure(search.query);
+    this.#create(sure((query.like ?? query.name).split('/').pop()), () => pictureOf(search));
+  }
+
   async #delete() {
-    const { collection, chosen: { name } } = this;
+    const { collection } = this;
+    const { name } = sure(this.chosen);
     if (!confirm(`Delete the subscription ${name} and its events? Programs that follow it get an error.`)) return;
     await json(pathOf(collection, name), { method: 'DELETE' }).then(() => {
       history.replaceState(history.state, '', '#/events');
@@ -156,11 +192,13 @@ class EventsView {
     }, (error) => this.#tell(error.message));
   }
 
-  /** `isCutOff`: the message goes once the server answers again. */
+  /** `isCutOff`: the message goes once the server answers again.
+   * @param {string} message */
   #tell(message, isCutOff = false) {
     this.isCutOff = isCutOff;
     Object.assign(this.problem, { textContent: message, hidden: !message });
   }
 }
 
+/** @param {HTMLElement} root */
 export const open = (root) => new EventsView(root);

@@ -3,6 +3,8 @@ import { list, valuesOf } from './api.js';
 import { details } from './thumbnails.js';
 import { el, inWords, plural, readable } from './ui.js';
 
+/** @typedef {{ name: string, values?: Rest.ValueCount[] }} Facet */
+
 /** Most suggested values per attribute. */
 const FEW = 12;
 /** Most values per attribute that are loaded. Typing finds those that are not suggested. */
@@ -11,21 +13,31 @@ const MANY = 500;
 /** The attributes of files that people choose by. */
 const OF_FILE = ['year', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
 
+/** @param {string} text @param {string} quote */
 const escaped = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
+/** @param {string} name */
 const named = (name) => (/^(?!not$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
 
+/** @param {Rest.Value} value */
+const timeOf = (value) => /** @type {{ time?: string }} */ (value).time;
+
+/** @param {Rest.Value} value */
 function literal(value) {
   if (typeof value === 'string') return escaped(value, "'");
   // Written in full, a large floating-point number would be read as an integer of another value.
   if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
-  return value.time ?? String(value);
+  return timeOf(value) ?? String(value);
 }
 
+/** @param {string} filter @param {string} condition */
 const within = (filter, condition) => ` and ${filter} `.includes(` and ${condition} `);
+/** @param {string} filter @param {string} condition */
 const without = (filter, condition) => ` and ${filter} `.replace(` and ${condition} `, () => ' ').trim().replace(/^and( |$)/, '');
+/** @param {string} filter @param {string} condition */
 const withAlso = (filter, condition) => (filter ? `${/ or /i.test(filter) ? `(${filter})` : filter} and ${condition}` : condition);
 
-/** The attributes of these pictures, each with its most frequent values, if these could be counted. */
+/** The attributes of these pictures, each with its most frequent values, if these could be counted.
+ * @param {string} collection @param {string[]} ids @returns {Promise<Facet[]>} */
 export async function facetsOf(collection, ids) {
   const found = await Promise.all(ids.map((id) => details(collection, id)));
   const own = [...new Set(found.flatMap((one) => Object.keys(one.own)))].slice(0, 13);
@@ -35,55 +47,68 @@ export async function facetsOf(collection, ids) {
   return names.map((name) => ({ name, ...counted[name] }));
 }
 
-/** The names of attributes in a filter: words that are neither quoted values nor keywords. */
+/** The names of attributes in a filter: words that are neither quoted values nor keywords.
+ * @param {string} filter */
 function namesIn(filter) {
   const parts = filter.replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude').matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
   const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|between|exists|true|false)$/i.test(word) ? '' : word));
   return [...new Set(names.filter(Boolean))];
 }
 
-/** A message if the filter names attributes that no picture has; else empty. */
+/** A message if the filter names attributes that no picture has; else empty.
+ * @param {string} collection @param {string} filter */
 export async function misspelt(collection, filter) {
   const names = namesIn(filter).slice(0, 16);
   const counted = names.length ? await valuesOf(collection, names, 1) : {};
   const wrong = names.filter((name) => !counted[name]?.values.length);
   if (!wrong.length) return '';
   const { images } = await list(collection, { page_size: 100 });
-  const there = [...new Set(['attributes', 'file_attributes'].flatMap((kind) => images.flatMap((image) => Object.keys(image[kind] ?? {}))))].slice(0, 12);
+  const there = [...new Set(/** @type {const} */ (['attributes', 'file_attributes']).flatMap((kind) => images.flatMap((image) => Object.keys(image[kind] ?? {}))))].slice(0, 12);
   return `No picture has an attribute ${inWords(wrong)}. ${there.length ? `There ${there.length === 1 ? 'is' : 'are'} ${inWords(there)}.` : 'The first 100 have no attributes.'}`;
 }
 
 /** The incomplete condition at the end of a filter: the beginning of a value or name. */
 const TYPED = /(?:^|\s+and\s+)(\p{L}[^=<>'"`()]*)$/iu;
 
-/** Sorts texts that begin with the word first. */
-const by = (word) => ({ text: one }, { text: other }) => other.toLowerCase().startsWith(word) - one.toLowerCase().startsWith(word);
+/** Sorts texts that begin with the word first.
+ * @type {(word: string) => (one: { text: string }, other: { text: string }) => number} */
+const by = (word) => ({ text: one }, { text: other }) => Number(other.toLowerCase().startsWith(word)) - Number(one.toLowerCase().startsWith(word));
 
-/** Suggested conditions: values that contain `word`; else a few frequent values, or both sides of the median of many numbers or times. */
+/** Suggested conditions: values that contain `word`; else a few frequent values, or both sides of the median of many numbers or times.
+ * @param {Facet} facet @param {string} [word] */
 function choices({ name, values = [] }, word) {
+  /** @param {string} text @param {string} sign @param {Rest.Value} value */
   const ask = (text, sign, value, title = '') => ({ text, title, condition: `${named(name)} ${sign} ${literal(value)}` });
+  /** @param {Rest.ValueCount} counted */
   const equal = ({ value, image_count: n }) => ask(readable(value), '=', value, plural(n, 'picture'));
   if (word && !name.toLowerCase().includes(word)) {
     return values.filter(({ value }) => readable(value).toLowerCase().includes(word)).map(equal).sort(by(word)).slice(0, FEW);
   }
   const { value: first, image_count: most } = values[0] ?? {};
   if (values.length < 2 || (most === 1 && typeof first === 'string' && !OF_FILE.includes(name))) return [];
-  if (name === 'year' && typeof first === 'number') return values.toSorted((a, b) => b.value - a.value).slice(0, 3 * FEW).map(equal);
-  if (typeof first === 'string' || (values.length <= FEW && !first.time)) {
+  if (name === 'year' && typeof first === 'number') return values.toSorted((a, b) => Number(b.value) - Number(a.value)).slice(0, 3 * FEW).map(equal);
+  if (typeof first === 'string' || (values.length <= FEW && !timeOf(first))) {
     return values.slice(0, FEW).map(equal);
   }
-  const sorted = values.map(({ value }) => value).sort((a, b) => ((a.time ?? a) < (b.time ?? b) ? -1 : 1));
+  const sorted = values.map(({ value }) => value).sort((a, b) => ((timeOf(a) ?? a) < (timeOf(b) ?? b) ? -1 : 1));
   const middle = sorted[sorted.length >> 1];
-  const [less, more] = middle.time ? ['before', 'since'] : ['less than', 'at least'];
+  const [less, more] = timeOf(middle) ? ['before', 'since'] : ['less than', 'at least'];
   return [ask(`${less} ${readable(middle)}`, '<', middle), ask(`${more} ${readable(middle)}`, '>=', middle)];
 }
 
-/** Shows the suggestions in `place`. A click calls `write(filter)` with the new filter, or `caption(name)` to show an attribute. */
+/** Shows the suggestions in `place`. A click calls `write(filter)` with the new filter, or `caption(name)` to show an attribute.
+ * @param {HTMLElement} place @param {Facet[]} facets @param {HTMLInputElement} field
+ * @param {{ write(filter: string): void, caption(name: string): void, captioned?: string }} options */
 export function showFacets(place, facets, field, { write, caption, captioned }) {
+  /** @type {[HTMLElement, string][]} */
   const buttons = [];
-  const press = () => buttons.forEach(([button, condition]) => button.setAttribute('aria-pressed', within(field.value, condition)));
+  const press = () => {
+    for (const [button, condition] of buttons) button.setAttribute('aria-pressed', `${within(field.value, condition)}`);
+  };
+  /** @param {string} name @param {...Child} children */
   const row = (name, ...children) => el('div', { role: 'group', 'aria-label': name }, el('span', {}, name), ...children);
-  const offer = (word) => facets.map((facet) => [facet.name, choices(facet, word)]).filter(([, all]) => all.length).slice(0, 7);
+  /** @param {string} [word] */
+  const offer = (word) => facets.map((facet) => /** @type {const} */ ([facet.name, choices(facet, word)])).filter(([, all]) => all.length).slice(0, 7);
   const word = field.value.match(TYPED)?.[1].trim().toLowerCase();
   const fitting = word ? offer(word).sort(([, [one]], [, [other]]) => by(word)(one, other)) : [];
   const offered = fitting.length ? fitting : offer();
@@ -97,8 +122,9 @@ export function showFacets(place, facets, field, { write, caption, captioned }) 
       field.focus();
       return showFacets(place, facets, field, { write, caption, captioned });
     };
-    buttons.push([el('button', { title, onclick }, text), condition]);
-    return buttons.at(-1)[0];
+    const button = el('button', { title, onclick }, text);
+    buttons.push([button, condition]);
+    return button;
   })));
   const under = facets.map(({ name }) => el('button', { 'aria-pressed': name === captioned, onclick: () => caption(name === captioned ? '' : name) }, name));
   place.replaceChildren(...rows, ...(under.length ? [row('Show under each picture', ...under)] : []), el('p', {}, `${facets.some(({ values = [] }) => values.length > FEW) ? 'Type to find other values, or' : 'Or'} write a condition, such as ${buttons.at(-1)?.[1] ?? "colour = 'red' and price < 10"}.`));

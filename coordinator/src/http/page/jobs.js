@@ -1,6 +1,6 @@
 // Long work of the cluster: a line about that of one collection, and a list with buttons for the view of the cluster.
 import { jobs as load, steer } from './api.js';
-import { $, count, el, lasting, plural, say, write } from './ui.js';
+import { $, count, el, lasting, plural, present, say, sure, write } from './ui.js';
 
 const EVERY = 2000;
 const SELDOM = 15000;
@@ -9,37 +9,49 @@ const FIRST = 500;
 /** Most ended jobs in the list. */
 const ENDED = 3;
 
+/** @param {Rest.Job} job */
 export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
+/** @param {Rest.Job} job */
 const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
+/** @param {Rest.Job} job */
 const total = (job) => job.done_count + job.remaining_count + job.skipped_count;
-const title = ({ vector, kind }) => ({ fill_vector: `Adding ${vector?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
+/** @param {Rest.Job} job */
+const title = ({ vector, kind }) => /** @type {Record<string, string>} */ ({ fill_vector: `Adding ${vector?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
 
-/** How far a job is, as phrases. */
+/** How far a job is, as phrases.
+ * @param {Rest.Job} job */
 export function phrases(job) {
-  const { state, done_count: done, skipped_count: skipped, time_left: left } = job;
+  const { state, done_count: done, skipped_count: skipped, time_left: left = 0 } = job;
   const lacking = `${plural(skipped, 'picture')} without a thumbnail must be indexed again`;
   if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
   if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
-  return [
+  return present([
     state !== 'running' && state,
     hasEnded(job) ? plural(done, 'picture') : total(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && 'starting',
     state === 'running' && left > 0 && `${lasting(left)} left`,
     !hasEnded(job) && skipped > 0 && lacking,
-  ].filter(Boolean).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
+  ]).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
 }
 
+/** @param {HTMLProgressElement} bar @param {Rest.Job} job */
 export function fill(bar, job) {
   Object.assign(bar, { max: total(job) || 1, value: job.done_count, ariaLabel: title(job), hidden: !isUnderway(job) });
 }
 
 /** The line about a collection's newest job that is underway. It lies over the page, so that no picture moves. */
 export class JobLine {
-  /** `changed(collection)` is called when a job has begun or has another state. It promises that collection. */
+  /** @type {Maybe<string>} */ collection = null;
+  /** @type {Map<number, string> | null} */ before = null;
+
+  /** `changed(collection)` is called when a job has begun or has another state. It promises that collection.
+   * @param {HTMLElement} root @param {(collection: string) => Promise<Rest.Collection | undefined>} changed */
   constructor(root, changed) {
-    Object.assign(this, { root, changed, collection: null, before: null });
+    this.root = root;
+    this.changed = changed;
     document.addEventListener('visibilitychange', () => this.#ask());
   }
 
+  /** @param {Maybe<string>} collection */
   follow(collection) {
     if (collection === this.collection) return;
     Object.assign(this, { collection, before: null });
@@ -47,6 +59,7 @@ export class JobLine {
     this.#later(FIRST);
   }
 
+  /** @param {number} wait */
   #later(wait) {
     clearTimeout(this.timer);
     this.timer = setTimeout(() => this.#ask(), wait);
@@ -68,11 +81,12 @@ export class JobLine {
     if (jobs) this.#compare(jobs);
   }
 
+  /** @param {Rest.Job[]} jobs */
   async #compare(jobs) {
     const { before } = this;
     this.before = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
     const changed = before ? jobs.filter(({ job_id: id, state }) => before.get(id) !== state) : [];
-    const info = changed.length && await this.changed(this.collection);
+    const info = changed.length ? await this.changed(sure(this.collection)) : null;
     const added = changed.find(({ vector, state }) => vector && state === 'done');
     if (!added) return;
     const isRegions = info?.vectors?.some(({ name, regions }) => regions && name === added.vector);
@@ -82,22 +96,29 @@ export class JobLine {
 
 /** The jobs of all collections. Their rows stay, so that a button keeps the focus while the figures change. */
 export class JobList {
-  /** `changed()` is called after the user has changed a job. */
+  /** @type {Map<number, HTMLElement>} */ rows = new Map();
+  list = el('ul', { className: 'nodes' });
+
+  /** `changed()` is called after the user has changed a job.
+   * @param {() => void} changed */
   constructor(changed) {
-    Object.assign(this, { changed, rows: new Map(), list: el('ul', { className: 'nodes' }) });
+    this.changed = changed;
     this.root = el('section', { className: 'jobs', hidden: true }, el('h2', {}, 'Jobs'), this.list);
   }
 
+  /** @param {Rest.Job[]} jobs */
   show(jobs) {
     const ended = jobs.filter(hasEnded).slice(0, ENDED);
     const shown = jobs.filter((job) => !hasEnded(job) || ended.includes(job));
     this.root.hidden = !shown.length;
     this.rows = new Map(shown.map((job) => [job.job_id, this.#row(job)]));
+    /** @type {Element[]} */
     const rows = [...this.rows.values()];
     for (const row of [...this.list.children]) if (!rows.includes(row)) row.remove();
-    rows.forEach((row, i) => row.isConnected || this.list.insertBefore(row, this.list.children[i] ?? null));
+    for (const [i, row] of rows.entries()) if (!row.isConnected) this.list.insertBefore(row, this.list.children[i] ?? null);
   }
 
+  /** @param {Rest.Job} job */
   #row(job) {
     const row = this.rows.get(job.job_id) ?? el('li', { tabIndex: -1 },
       el('div', {}, el('b', {}, title(job)), el('span', {}, job.collection), el('small')),
@@ -108,7 +129,7 @@ export class JobList {
     if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
     $('.acts', row).hidden = hasEnded(job);
     [job.state === 'paused' ? 'Resume' : 'Pause', 'Cancel'].forEach((how, i) => {
-      const button = $('.acts', row).children[i];
+      const button = row.querySelectorAll('button')[i];
       write(button, how);
       button.ariaLabel = `${how}: ${title(job)}, ${job.collection}`;
       button.onclick = () => steer(job.job_id, how.toLowerCase())

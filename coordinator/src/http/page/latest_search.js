@@ -1,6 +1,7 @@
 // Searches while the frame moves: one at a time, for its latest position.
 
-/** `ask()` searches for the framed part and shows the result. `failed(error)` shows an error. */
+/** `ask()` searches for the framed part and shows the result. `failed(error)` shows an error.
+ * @param {() => Promise<void>} ask @param {(error: Problem) => void} failed */
 export function latestSearch(ask, failed) {
   let busy = false;
   let moved = false;
@@ -14,7 +15,7 @@ export function latestSearch(ask, failed) {
         await ask();
       }
     } catch (error) {
-      failed(error);
+      failed(/** @type {Problem} */ (error));
     } finally {
       busy = false;
     }

@@ -1,7 +1,8 @@
 // The choice among a collection's models. `models` in a state are their names; without any, the server chooses.
 import { el, inWords, plural } from './ui.js';
 
-/** The switch between the models; null if the collection has only one. `choose(models)` searches again. */
+/** The switch between the models; null if the collection has only one. `choose(models)` searches again.
+ * @param {Rest.Collection | undefined} info @param {Answered} state @param {(models: string[]) => Promise<void>} choose */
 export function modelSwitch(info, { models, answer }, choose) {
   // Regions cannot be chosen: searches use those of their model.
   const vectors = info?.vectors?.filter(({ regions }) => !regions) ?? [];
@@ -12,20 +13,23 @@ export function modelSwitch(info, { models, answer }, choose) {
   const chosen = models.length ? models : answer.vectors ?? [];
   if (!options.has(`${chosen}`)) options.set(`${chosen}`, inWords(chosen));
   const list = el('select', { id: 'model' }, ...[...options].map(([value, text]) => el('option', { value }, text)));
-  const reset = () => { list.value = chosen; };
+  const reset = () => { list.value = `${chosen}`; };
   reset();
   // A search that succeeds replaces the switch.
   list.onchange = () => choose(list.value.split(',')).then(reset);
   return el('label', { className: 'model' }, 'Model', list);
 }
 
+/** @param {string[]} names */
 const noWords = (names) => `${inWords(names)} ${names.length === 1 ? 'takes' : 'take'} no words`;
 
-/** Why the chosen models have not answered a query. */
+/** Why the chosen models have not answered a query.
+ * @param {State} state @param {Problem} problem */
 export const whyNot = ({ models, text }, { reason, message }) => (text && reason === 'NO_ENCODER' ? `${noWords(models)}, so another model has searched.` : message);
 
-/** What the models of an answer have left out; else empty. */
-export function leftOut({ models, answer: { vectors = [], unseen_count: unseen, without_regions_count: whole } }) {
+/** What the models of an answer have left out; else empty.
+ * @param {Answered} state */
+export function leftOut({ models, answer: { vectors = [], unseen_count: unseen = 0, without_regions_count: whole = 0 } }) {
   const wordless = vectors.length ? models.filter((name) => !vectors.includes(name)) : [];
   return [
     unseen > 0 && `${vectors.length === 1 ? vectors[0] : 'One of the models'} has not seen ${plural(unseen, 'picture')} yet.`,

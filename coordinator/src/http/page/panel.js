@@ -1,5 +1,5 @@
 // The panel for the query: first an invitation; then the query's picture with its frame, or a line above the hits.
-import { $, byTouch, copy, count, el, inWords, plural, say, withCommands } from './ui.js';
+import { $, byTouch, copy, count, el, inWords, plural, present, say, sure, withCommands } from './ui.js';
 import { choosePicture } from './picture_input.js';
 import { CropFrame } from './crop.js';
 import { leftOut, modelSwitch } from './models.js';
@@ -8,18 +8,21 @@ import { thumbnail } from './thumbnails.js';
 /** Default endpoint of the command line. */
 const USUAL_ENDPOINT = 'http://127.0.0.1:7700';
 
-/** A command for this server. */
+/** A command for this server.
+ * @param {...Maybe<string | false>} words */
 function commandOf(...words) {
   const endpoint = $('meta[name=endpoint]').content;
   return ['omma', ...words, endpoint !== USUAL_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
 }
 
+/** @param {Partial<Rest.Collection>} collection */
 function sentencesAdvice({ name, vectors = [] }) {
   const there = vectors.find(({ model }) => model === 'siglip2');
   return `${there ? `The model ${there.name}` : `\`${commandOf('collection add-model', name, 'siglip2')}\` adds a model that`} understands whole sentences, in many languages.`;
 }
 
 const corners = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
+/** @param {string} text @param {() => void} onclick */
 const button = (text, onclick, className = 'plain') => el('button', { className, onclick }, text);
 const notice = () => el('p', { id: 'notice', role: 'alert', hidden: true });
 
@@ -31,7 +34,8 @@ export function tellError(message = '') {
 }
 
 /** Without a query: invites the user to drop a picture. `refusal`: why the last picture could not be read.
- * `late`: the stored pictures are still loading. */
+ * `late`: the stored pictures are still loading.
+ * @param {HTMLElement} panel @param {Partial<State> & { total?: number, sampled?: boolean, late?: boolean }} options */
 export function showInvitation(panel, { collection, total, sampled, filter, refusal, late }) {
   panel.className = sampled || late ? 'invite' : 'invite alone';
   const touch = byTouch();
@@ -47,7 +51,8 @@ export function showInvitation(panel, { collection, total, sampled, filter, refu
   if (filter && !sampled) tellError('No picture passes the filter.');
 }
 
-/** For an empty collection: explains how to add pictures. */
+/** For an empty collection: explains how to add pictures.
+ * @param {HTMLElement} panel @param {Maybe<string>} name */
 export function showEmpty(panel, name) {
   const command = commandOf('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
   panel.className = 'invite alone empty';
@@ -63,12 +68,13 @@ export function showEmpty(panel, name) {
   );
 }
 
-/** The query's picture, and the line about its frame. Calls `changed(part)` when the frame moves. */
-function framed(panel, { query, image, part }, changed) {
+/** The query's picture, and the line about its frame. Calls `changed(part)` when the frame moves.
+ * @param {HTMLElement} panel @param {Query} query @param {State} state @param {(part: Maybe<Part>) => void} changed */
+function framed(panel, query, { image, part }, changed) {
   const name = query.like ?? query.name;
   const picture = el('div', { className: 'picture' });
   if (!image) {
-    panel.style.setProperty('--ratio', 1.5);
+    panel.style.setProperty('--ratio', '1.5');
     picture.classList.add('bare');
     picture.append(el('b', {}, name));
     if (query.file) picture.append(el('p', {}, 'This browser cannot show it, but Omma can read it.'));
@@ -83,7 +89,7 @@ function framed(panel, { query, image, part }, changed) {
   whole.hidden = !part;
   image.alt = query.like ?? 'Your picture';
   image.draggable = false;
-  panel.style.setProperty('--ratio', Math.min(3, Math.max(0.5, image.naturalWidth / image.naturalHeight)));
+  panel.style.setProperty('--ratio', `${Math.min(3, Math.max(0.5, image.naturalWidth / image.naturalHeight))}`);
   picture.append(image, el('div', { className: 'frame', tabIndex: 0, role: 'application', 'aria-label': 'Frame around what you look for. Arrow keys move it, with Shift they change its size.' }, ...corners()));
   const frame = new CropFrame(picture, (to) => {
     whole.hidden = !to;
@@ -95,26 +101,33 @@ function framed(panel, { query, image, part }, changed) {
   return [picture, el('p', { className: 'acts part' }, !image.foreign && el('span', {}, 'Drag the corners to what matters'), whole)];
 }
 
+/** @param {string} sign @param {Child} what @param {string} name @param {() => void} onclick */
 function chip(sign, what, name, onclick) {
   const label = `Remove ${name}`;
   return el('li', {}, el('button', { className: 'chip', title: label, 'aria-label': label, onclick }, sign && el('b', {}, sign), what, '×'));
 }
 
+/** @param {string} collection @param {string} id */
 function thumb(collection, id) {
   const small = thumbnail(collection, id);
   const place = el('img', { alt: '' });
-  small.ready.then(() => (small.missing ? place.replaceWith(el('span', {}, id)) : (place.src = small.image.src)));
+  small.ready.then(() => {
+    if (small.missing) place.replaceWith(el('span', {}, id));
+    else place.src = small.image.src;
+  });
   return place;
 }
 
-/** Shows the query in the collection `info`. `refine({ … })` repeats the search with these changes. */
+/** Shows the query in the collection `info`. `refine({ … })` repeats the search with these changes.
+ * @param {HTMLElement} panel @param {Answered} state @param {Rest.Collection | undefined} info
+ * @param {{ changed(part: Maybe<Part>): void, refine(change: Partial<State>): Promise<void>, clear(): void }} actions */
 export function showQuery(panel, state, info, { changed, refine, clear }) {
   const { collection, query, text, marks, alike, distinct, answer } = state;
   panel.className = query ? 'query' : 'strip';
-  const [picture, part] = query ? framed(panel, state, changed) : [];
-  const chips = marks.map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(collection, mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
+  const [picture, part] = query ? framed(panel, query, state, changed) : [];
+  const chips = marks.map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(sure(collection), mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
   if (text && (query || marks.length)) chips.unshift(chip('', el('span', {}, text), text, () => refine({ text: '' })));
-  panel.replaceChildren(...[
+  panel.replaceChildren(...present([
     picture,
     el('p', { className: 'sum' }, el('strong', { id: 'sum' }), ' ', el('span', { id: 'among' })),
     el('p', { id: 'left-out', hidden: true }),
@@ -126,18 +139,20 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
       (alike || answer.hits[0]?.relevance != null) && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
       el('label', { title: 'One picture of each group of duplicates' }, el('input', { id: 'distinct', type: 'checkbox', checked: distinct, onchange: () => refine({ distinct: !distinct }) }), 'One of each'),
       button('Start over', clear)),
-  ].filter(Boolean));
+  ]));
 }
 
-/** Shows the summary above the hits. `end`: how many of them match, if that is known. */
+/** Shows the summary above the hits. `end`: how many of them match, if that is known.
+ * @param {Answered} state @param {number} shown @param {number | undefined} end @param {Partial<Rest.Collection>} info */
 export function showSum(state, shown, end, info = {}) {
   const { query, part, text, marks, filter, alike, answer } = state;
-  const total = Number(info.image_count) - (answer.vectors?.length === 1 ? answer.unseen_count : 0);
+  const total = Number(info.image_count) - (answer.vectors?.length === 1 ? sure(answer.unseen_count) : 0);
   const { coverage, timings, unknown_words: unknown } = answer;
   const said = end ?? shown;
   const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
   // Their scores are nearly 1, although most of such a picture may be quite different.
   const located = answer.hits.filter((hit) => hit.located).length;
+  /** @param {number} seconds */
   const ms = (seconds) => `${Math.max(1, Math.round(seconds * 1000))} ms`;
   const look = timings?.second_look ? ` ${`(second look: ${ms(timings.second_look)})`.replaceAll(' ', '\u00a0')}` : '';
   const found = located ? `Found in ${plural(located, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
@@ -146,9 +161,9 @@ export function showSum(state, shown, end, info = {}) {
   else if (shown && !said && !located) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
   else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}${look}`);
-  const { groups_asked: asked, groups_answered: answered } = coverage ?? {};
+  const { groups_asked: asked = 0, groups_answered: answered = 0 } = coverage ?? {};
   if (answered < asked) about.push(`. Only ${answered} of ${asked} groups answered, so some may be missing.`);
-  $('#sum').textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;
+  sure($('#sum')).textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;
   $('#among').textContent = about.join('');
   const missing = leftOut(state);
   Object.assign($('#left-out'), { textContent: missing, hidden: !missing });

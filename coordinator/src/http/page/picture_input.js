@@ -1,9 +1,11 @@
 // Accepts pictures: dropped, pasted or chosen.
-import { $ } from './ui.js';
+import { $, sure } from './ui.js';
 
+/** @param {DragEvent} event */
 const carriesFile = (event) => event.dataTransfer?.types.includes('Files');
 
-/** Calls `take(files)` with at least one file. */
+/** Calls `take(files)` with at least one file.
+ * @param {(files: File[]) => void} take */
 export function takePictures(take) {
   const target = $('#drop');
   let inside = 0;
@@ -19,18 +21,18 @@ export function takePictures(take) {
     if (inside === 1) target.showPopover?.();
   });
   addEventListener('dragleave', (event) => {
-    if (carriesFile(event) && (inside -= 1) <= 0) leave();
+    if (carriesFile(event) && --inside <= 0) leave();
   });
   addEventListener('dragover', (event) => {
     if (!carriesFile(event)) return;
     event.preventDefault();
-    event.dataTransfer.dropEffect = 'copy';
+    sure(event.dataTransfer).dropEffect = 'copy';
   });
   addEventListener('drop', (event) => {
     if (!carriesFile(event)) return;
     event.preventDefault();
     leave();
-    if (event.dataTransfer.files.length) take([...event.dataTransfer.files]);
+    if (sure(event.dataTransfer).files.length) take([...sure(event.dataTransfer).files]);
   });
   addEventListener('paste', (event) => {
     const files = [...(event.clipboardData?.files ?? [])];
@@ -40,7 +42,7 @@ export function takePictures(take) {
   });
   const field = $('#file');
   field.addEventListener('change', () => {
-    const files = [...field.files];
+    const files = [...sure(field.files)];
     field.value = '';
     if (files.length) take(files);
   });

@@ -1,8 +1,8 @@
-// Turns a state of the page into a search. A state is:
-// { collection, filter, query: null | { like } | { file, name }, image, part, text, marks: [{ id, way }], models, alike, distinct, answer, scroll }.
+// Turns a state of the page into a search.
 import { list, recommend, search } from './api.js';
 import { cutOut } from './crop.js';
 import { thumbnail } from './thumbnails.js';
+import { present, sure } from './ui.js';
 
 /** Files with more bytes are scaled down. The limit is lower with a frame, because each of its moves sends the picture again. */
 const LARGE = 4e6;
@@ -14,12 +14,15 @@ const RECOMMENDED = 200;
 /** Hits with at least this relevance match their query. The server sees to that, for every calibrated model. */
 export const ALIKE = 0.5;
 
-/** Whether a state has a query. */
+/** Whether a state has a query.
+ * @param {State} state */
 export const hasQuery = ({ query, text, marks }) => Boolean(query || text || marks.length);
 
-/** The query's decoded picture; null if the browser cannot decode it. The server may still be able to. */
+/** The query's decoded picture; null if the browser cannot decode it. The server may still be able to.
+ * @param {string} collection @param {Query | null} query */
 export async function pictureOf(collection, query) {
   if (!query) return null;
+  /** @type {QueryImage} */
   const image = new Image();
   if (query.file) image.src = URL.createObjectURL(query.file);
   else {
@@ -32,8 +35,10 @@ export async function pictureOf(collection, query) {
   return image.decode().then(() => image, () => null);
 }
 
-/** All pictures, page by page. `more()` loads the next ones into `hits`; null at the end. */
+/** All pictures, page by page. `more()` loads the next ones into `hits`; null at the end.
+ * @param {string} collection @param {Params} options @param {AbortSignal} [signal] */
 async function all(collection, options, signal) {
+  /** @type {Answer} */
   const answer = { hits: [] };
   answer.more = async (stop) => {
     // An empty page may have successors.
@@ -49,31 +54,37 @@ async function all(collection, options, signal) {
   return answer;
 }
 
-/** The query's picture as a part of a search. With a box, the server takes a second look, which finds the thing exactly. */
-async function target({ query: { like, file }, image, part, text, marks }) {
+/** The query's picture as a part of a search. With a box, the server takes a second look, which finds the thing exactly.
+ * @param {Query} query @param {State} state @returns {Promise<Target>} */
+async function target({ like, file }, { image, part, text, marks }) {
   const box = part ? { box: [part.x, part.y, part.w, part.h] } : {};
   if (!file) return { like, ...box };
   if (!image || !(marks.length || text || file.size > (part ? LARGE_IF_FRAMED : LARGE))) return { picture: file, ...box };
   return { picture: await cutOut(image, part), ...(part && { box: [0, 0, 1, 1] }) };
 }
 
+/** @param {State} state @param {AbortSignal} [signal] @returns {Promise<Answer>} */
 export async function answerTo(state, signal) {
-  const { collection, filter, query, text, marks, models, alike, distinct } = state;
+  const { filter, query, text, marks, models, alike, distinct } = state;
+  const collection = sure(state.collection);
+  /** @type {{ filter?: string }} */
   const narrowed = filter ? { filter } : {};
   if (!hasQuery(state)) return all(collection, narrowed, signal);
+  /** @param {Mark['way']} wanted */
   const marked = (wanted) => marks.filter(({ way }) => way === wanted).map(({ id }) => id);
   const dislikes = marked('less');
   const likes = [query?.like, ...marked('more')].filter((id) => id && !dislikes.includes(id));
   // The sum of boots and a teapot is neither.
   if (likes.length > 1 && !(text || query?.file || state.part || models[1])) {
     const answer = await recommend(collection, { likes, dislikes, k: RECOMMENDED, vector: models[0], distinct, ...narrowed }, signal);
-    const are = (fit) => answer.hits.filter(({ relevance }) => !(relevance < ALIKE) === fit);
+    /** @param {boolean} fit */
+    const are = (fit) => answer.hits.filter(({ relevance = ALIKE }) => (relevance >= ALIKE) === fit);
     return { ...answer, hits: [...are(true), ...(alike ? [] : are(false))] };
   }
   const parts = [
-    query && await target(state),
+    query && await target(query, state),
     text && { text },
     ...marks.map(({ id, way }) => ({ like: id, weight: WEIGHTS[way] })),
   ];
-  return search(collection, parts.filter(Boolean), { k: 1000, models, ...narrowed, ...(alike && { min_relevance: ALIKE }), ...(distinct && { distinct }), signal });
+  return search(collection, present(parts), { k: 1000, models, ...narrowed, ...(alike && { min_relevance: ALIKE }), ...(distinct && { distinct }), signal });
 }

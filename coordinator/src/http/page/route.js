@@ -1,5 +1,7 @@
 // Reads and writes the page's state in the URL: view, collection, words, stored pictures, models, filter, the open picture.
+import { sure } from './ui.js';
 
+/** @param {number} value */
 const rounded = (value) => Math.round(value * 1000) / 1000;
 
 export function readAddress() {
@@ -7,12 +9,13 @@ export function readAddress() {
   const part = (given.get('part') ?? '').split(',').map(Number);
   const [x, y, w, h] = part;
   const sound = part.length === 4 && part.every((n) => n >= 0 && n <= 1) && w > 0 && h > 0 && x + w <= 1.002 && y + h <= 1.002;
+  /** @type {State} */
   const state = {
     collection: given.get('collection'),
-    query: given.has('like') ? { like: given.get('like') } : null,
+    query: given.has('like') ? { like: sure(given.get('like')) } : null,
     part: sound ? { x, y, w: Math.min(w, 1 - x), h: Math.min(h, 1 - y) } : null,
     text: given.get('text') ?? '',
-    marks: ['more', 'less'].flatMap((way) => given.getAll(way).map((id) => ({ id, way }))),
+    marks: /** @type {const} */ (['more', 'less']).flatMap((way) => given.getAll(way).map((id) => ({ id, way }))),
     models: given.getAll('model'),
     filter: given.get('filter') ?? '',
     under: given.get('under') ?? '',
@@ -24,7 +27,8 @@ export function readAddress() {
   return { view, kind, state, show: given.get('show') };
 }
 
-/** The URL of a state. It cannot contain an uploaded picture. */
+/** The URL of a state. It cannot contain an uploaded picture.
+ * @param {Partial<State> & Pick<State, 'marks' | 'models'>} state @param {string | null} show */
 export function addressOf({ collection, query, part, text, marks, models, filter, under, alike, distinct }, show = null) {
   const given = new URLSearchParams();
   if (collection) given.set('collection', collection);
@@ -37,8 +41,8 @@ export function addressOf({ collection, query, part, text, marks, models, filter
   for (const model of models) given.append('model', model);
   if (filter) given.set('filter', filter);
   if (under) given.set('under', under);
-  if (alike) given.set('alike', 1);
-  if (distinct) given.set('distinct', 1);
+  if (alike) given.set('alike', '1');
+  if (distinct) given.set('distinct', '1');
   if (show !== null) given.set('show', show);
   return given.size ? `?${given}` : location.pathname;
 }

@@ -1,6 +1,10 @@
 // Lays out pictures: justified rows of similar height, and rows next to the query.
 
-/** The sum of all ratios if at most three pictures are left, so that they can join the row; else 0. */
+/** @typedef {{ to: number, height: number }} Row Ends before picture `to`. */
+/** @typedef {(i: number) => number | undefined} Ratio */
+
+/** The sum of all ratios if at most three pictures are left, so that they can join the row; else 0.
+ * @param {Ratio} ratio @param {number} from @param {number} end @param {number} sum */
 function lastOf(ratio, from, end, sum) {
   if (end - from > 3) return 0;
   let whole = sum;
@@ -11,6 +15,7 @@ function lastOf(ratio, from, end, sum) {
 /**
  * The next row, from picture `from` to `end` at most. Returns null if a ratio is not known yet (`ratio(i)` is undefined).
  * Pictures are never stretched. An incomplete last row keeps the wanted height.
+ * @param {Ratio} ratio @param {number} from @param {number} end @param {number} width @param {number} height @param {number} gap
  */
 export function nextRow(ratio, from, end, width, height, gap) {
   let sum = 0;
@@ -35,22 +40,28 @@ export function nextRow(ratio, from, end, width, height, gap) {
 /**
  * Rows beside the query, with the total height `space`. Selects the division into rows that needs the least trimming. `last`: no
  * more pictures follow, so that few should be left over. If there are only a few pictures, they share one row.
+ * @param {number[]} ratios @param {number} width @param {number} space @param {number} wanted @param {number} gap
+ * @param {number} below @param {boolean} last
  */
 export function rowsBeside(ratios, width, space, wanted, gap, below, last) {
   const total = ratios.reduce((sum, r) => sum + r, 0);
   const single = (width - (ratios.length - 1) * gap) / total;
   if (single >= space * 0.92) return [{ to: ratios.length, height: Math.min(single, space) }];
-  let best = null;
+  let best = /** @type {{ cost: number, rows: Row[], trim: number } | null} */ (null);
+  /** @param {number} one @param {number} other @param {number} much */
   const apart = (one, other, much) => (Math.log(one / other) / much) ** 2;
+  /** @param {Row[]} rows */
   const weigh = (rows) => {
+    const { to } = rows[rows.length - 1];
     const left = space - (rows.length - 1) * below;
     const sum = rows.reduce((all, { height }) => all + height, 0);
     const uneven = rows.reduce((all, { height }) => all + apart(height, sum / rows.length, 0.22), 0);
-    const short = last && rows.at(-1).to === ratios.length && sum < left * 0.95;
-    const over = ratios.slice(rows.at(-1).to).reduce((all, r) => all + r, 0) * wanted;
+    const short = last && to === ratios.length && sum < left * 0.95;
+    const over = ratios.slice(to).reduce((all, r) => all + r, 0) * wanted;
     const cost = (last && over > 0 && over < width * 0.9 ? 4 : 0) + apart(sum, left, short ? 0.25 : 0.05) + uneven + apart(sum / rows.length, wanted, 0.22);
     if (!best || cost < best.cost) best = { cost, rows, trim: short ? 1 : Math.min(1.1, Math.max(0.9, left / sum)) };
   };
+  /** @param {number} from @param {Row[]} rows @param {number} used */
   const tryRows = (from, rows, used) => {
     if (rows.length) weigh(rows);
     if (rows.length === 4 || used > space * 0.9) return;
@@ -64,5 +75,6 @@ export function rowsBeside(ratios, width, space, wanted, gap, below, last) {
   };
   tryRows(0, [], 0);
   if (!best) return [{ to: ratios.length, height: Math.min(single, space) }];
-  return best.rows.map((row) => ({ ...row, height: row.height * best.trim }));
+  const { rows, trim } = best;
+  return rows.map((row) => ({ ...row, height: row.height * trim }));
 }

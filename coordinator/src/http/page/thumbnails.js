@@ -9,16 +9,18 @@ const KEPT = 2000;
 /** Width by height of a picture while its real ratio is unknown. */
 const USUAL_RATIO = 4 / 3;
 
-const known = new Map();
-let waiting = [];
+/** @type {Map<string, Thumbnail>} */ const known = new Map();
+/** @type {Thumbnail[]} */ let waiting = [];
 let loading = 0;
 
-const sources = new Map();
+/** @type {Map<string, Rest.Collection>} */ const sources = new Map();
 
-/** Remembers a collection, for the URL of its original pictures. */
+/** Remembers a collection, for the URL of its original pictures.
+ * @param {Rest.Collection} collection */
 export const knowSource = (collection) => sources.set(collection.name, collection);
 
-/** URL of the original picture, if the collection has a URL template for http or https; else null. */
+/** URL of the original picture, if the collection has a URL template for http or https; else null.
+ * @param {string} collection @param {string} id */
 export function originalOf(collection, id) {
   const template = sources.get(collection)?.picture_url;
   try {
@@ -29,20 +31,23 @@ export function originalOf(collection, id) {
   }
 }
 
-/** Width by height, read from a JPEG's frame header, because browsers only know it after loading the picture. */
+/** Width by height, read from a JPEG's frame header, because browsers only know it after loading the picture.
+ * @param {string} base64 */
 function ratioOf(base64) {
   const bytes = atob(base64);
+  /** @param {number} i */
   const two = (i) => bytes.charCodeAt(i) * 256 + bytes.charCodeAt(i + 1);
   let i = 2;
   while (two(i) > 0xffc2) i += 2 + two(i + 2);
   return two(i + 7) / two(i + 5);
 }
 
+/** @param {Thumbnail} entry @param {string} [small] */
 async function show(entry, small) {
   const { image } = entry;
-  const src = small ? `data:image/jpeg;base64,${small}` : originalOf(entry.collection, entry.id);
+  const src = small ? null : originalOf(entry.collection, entry.id);
   let ratio = small && ratioOf(small);
-  if (small) image.src = src;
+  if (small) image.src = `data:image/jpeg;base64,${small}`;
   else if (src) {
     entry.foreign = true;
     image.referrerPolicy = 'no-referrer';
@@ -56,17 +61,19 @@ async function show(entry, small) {
   entry.settled();
 }
 
-/** Requests pictures. Retries after temporary errors. */
+/** Requests pictures. Retries after temporary errors.
+ * @param {string} collection @param {string[]} ids @returns {Promise<Rest.Image[]>} */
 async function ask(collection, ids, tries = 5) {
   try {
     return await images(collection, ids);
   } catch (error) {
-    if (!error.passing || !tries) return [];
+    if (!/** @type {Problem} */ (error).passing || !tries) return [];
     await new Promise((resolve) => { setTimeout(resolve, 1000); });
     return ask(collection, ids, tries - 1);
   }
 }
 
+/** @param {Thumbnail[]} entries */
 async function load(entries) {
   setTimeout(() => {
     for (const entry of entries) {
@@ -103,16 +110,18 @@ function prune() {
   }
 }
 
-/** The entry of a picture: `image`, `ratio` (once known), `missing`, and the promises `ready` and `attributes`. */
+/** The entry of a picture: `image`, `ratio` (once known), `missing`, and the promises `ready` and `attributes`.
+ * @param {string} collection @param {string} id */
 export function thumbnail(collection, id) {
   const key = `${collection}/${id}`;
   let entry = known.get(key);
   if (!entry) {
-    entry = { collection, id, image: new Image() };
-    entry.image.alt = id;
-    entry.image.draggable = false;
-    entry.ready = new Promise((resolve) => { entry.settled = resolve; });
-    entry.attributes = new Promise((resolve) => { entry.tell = resolve; });
+    const fresh = /** @type {Thumbnail} */ ({ collection, id, image: new Image() });
+    fresh.image.alt = id;
+    fresh.image.draggable = false;
+    fresh.ready = new Promise((resolve) => { fresh.settled = resolve; });
+    fresh.attributes = new Promise((resolve) => { fresh.tell = resolve; });
+    entry = fresh;
     known.set(key, entry);
     if (known.size > KEPT) prune();
   }
@@ -129,5 +138,6 @@ export function forgetWaiting() {
   waiting = [];
 }
 
-/** The attributes of a stored picture: its `own`, and `all` with those of its file. */
+/** The attributes of a stored picture: its `own`, and `all` with those of its file.
+ * @param {string} collection @param {string} id */
 export const details = (collection, id) => thumbnail(collection, id).attributes;

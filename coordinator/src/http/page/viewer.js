@@ -1,35 +1,43 @@
 // Shows one hit enlarged, next to the query.
-import { $, copy, el, readable } from './ui.js';
+import { $, copy, el, readable, sure, targetOf } from './ui.js';
 import { drawn } from './crop.js';
 import { outline, whereIs } from './spot.js';
 import { details, originalOf, thumbnail } from './thumbnails.js';
 
+/** @param {string} name @param {Child} text */
 const fact = (name, text) => el('div', {}, el('dt', {}, name), el('dd', {}, text));
 
-/** What a file knows, as people read it. */
+/** What a file knows, as people read it.
+ * @param {Rest.FileAttributes} attributes */
 function told({ taken, camera, folder, year, format, width, height, bytes, page, pages, 'place.latitude': north, 'place.longitude': east, ...rest }) {
   const size = bytes && (bytes < 1e6 ? `${Math.ceil(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`);
   const file = [format, width && height && `${width} × ${height}`, size, pages && `page ${page} of ${pages}`].filter(Boolean).join(', ');
   const place = north != null && east != null && `${north.toFixed(4)}, ${east.toFixed(4)}`;
   const known = Object.entries({ taken, camera, folder, place, ...rest, file }).filter(([, value]) => value);
-  return known.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replace('_', ' '), readable(value)]);
+  return known.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replace('_', ' '), readable(sure(value))]);
 }
 
 export class Viewer {
+  /** @type {string | null} */ id = null;
+
+  /** @param {HTMLDialogElement} dialog
+   * @param {{ close(): void, step(way: number): void, act(what: Act, id: string): void }} actions */
   constructor(dialog, { close, step, act }) {
-    Object.assign(this, { dialog, step, act, id: null });
+    this.dialog = dialog;
+    this.step = step;
+    this.act = act;
     dialog.addEventListener('cancel', (event) => {
       event.preventDefault();
       close();
     });
     dialog.addEventListener('click', (event) => {
-      if (event.target === dialog || event.target.closest('.pair')) close();
+      if (event.target === dialog || targetOf(event).closest('.pair')) close();
     });
     dialog.addEventListener('keydown', (event) => {
       const way = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
       if (way) step(way);
     });
-    let start = null;
+    /** @type {Touch | null} */ let start = null;
     dialog.addEventListener('touchstart', ({ touches }) => { start = touches.length === 1 ? touches[0] : null; }, { passive: true });
     dialog.addEventListener('touchend', ({ changedTouches: [end] }) => {
       const [x, y] = start ? [end.clientX - start.clientX, end.clientY - start.clientY] : [0, 0];
@@ -42,6 +50,7 @@ export class Viewer {
     return $('.theirs img', this.dialog);
   }
 
+  /** @param {string} id @param {{ collection: string, state: State, hit?: Hit, first: boolean, last: boolean }} options */
   async show(id, { collection, state, hit, first, last }) {
     this.id = id;
     const small = thumbnail(collection, id);
@@ -56,12 +65,14 @@ export class Viewer {
     if (state.image) {
       const mine = drawn(state.image, state.part);
       Object.assign(mine, { role: 'img', ariaLabel: 'What you look for' });
-      pair.prepend(el('figure', { className: 'mine' }, mine));
+      const figure = el('figure', { className: 'mine' }, mine);
+      pair.prepend(figure);
       // Wide pictures get more space, and the hit gets more than the query.
-      pair.firstChild.style.flexGrow = mine.width / mine.height;
-      theirs.style.flexGrow = 1.5 * (small.ratio ?? 1);
+      figure.style.flexGrow = `${mine.width / mine.height}`;
+      theirs.style.flexGrow = `${1.5 * (small.ratio ?? 1)}`;
     }
     const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)), hit?.because_of && fact('Because of', hit.because_of));
+    /** @param {string} text @param {string} title @param {() => void} onclick @param {boolean} [disabled] */
     const sign = (text, title, onclick, disabled) => el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(this.closeButton, pair, el('div', { className: 'about' },
       el('div', {}, el('div', { className: 'name' }, el('h2', { id: 'viewer-name' }, id), el('button', { className: 'plain', 'aria-label': 'Copy the id', onclick: () => copy(id) }, 'Copy')), facts),
@@ -78,6 +89,7 @@ export class Viewer {
     this.#tell(collection, id, facts);
   }
 
+  /** @param {string} collection @param {string} id @param {HTMLElement} facts */
   async #tell(collection, id, facts) {
     const { own, all } = await details(collection, id);
     if (this.id !== id) return;
@@ -86,7 +98,8 @@ export class Viewer {
     for (const [name, text] of told(ofFile)) facts.append(fact(name, text));
   }
 
-  /** Replaces the thumbnail with the original once that is loaded. */
+  /** Replaces the thumbnail with the original once that is loaded.
+   * @param {string} id @param {string} original */
   async #sharpen(id, original) {
     const large = el('img', { alt: id, referrerPolicy: 'no-referrer', src: original });
     const loaded = await large.decode().then(() => true, () => false);

@@ -1,9 +1,11 @@
 // The wall of hits. Rows appear from the top, each once the ratios of its pictures are known, so that pictures never move.
-import { $, el, readable } from './ui.js';
+import { $, el, readable, sure, targetOf } from './ui.js';
 import { nextRow, rowsBeside } from './rows.js';
 import { stepTo } from './arrow_keys.js';
 import { outline } from './spot.js';
 import { details, forgetWaiting, thumbnail } from './thumbnails.js';
+
+/** @typedef {HTMLElement & { hit: Hit, under?: string }} Tile */
 
 const AHEAD = 2.5;
 const FIRST = 16;
@@ -12,35 +14,60 @@ const EXPECTED = 1000;
 /** Number of thumbnails that are requested at once for new hits. */
 const SOON = 60;
 
-/** Actions of keys on a picture. */
+/** Actions of keys on a picture. @type {Record<string, Act>} */
 const ACTS = { '+': 'more', '=': 'more', '-': 'less' };
 
+/** @param {Event} event */
+const tileOf = (event) => /** @type {Tile | null} */ (targetOf(event).closest('.hit'));
+/** @param {number} ms */
 const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
 
-/** Requests the thumbnails of the first hits. */
+/** Requests the thumbnails of the first hits.
+ * @param {Hit[]} hits @param {string} collection */
 export const expect = (hits, collection) => hits.slice(0, SOON).map((hit) => thumbnail(collection, hit.id));
 
 export class Wall {
-  /** `panel` covers the wall's upper left corner, and the rows leave space for it. `act(what, hit, tile)`: see `ACTS`. */
+  collection = '';
+  under = '';
+  /** @type {Partial<Answer>} */ source = {};
+  /** @type {Hit[]} */ hits = [];
+  /** @type {Map<string, Tile>} */ tiles = new Map();
+  /** The list's next children, while it is laid out anew. @type {HTMLElement[] | null} */
+  kept = null;
+  // Numbers of hits.
+  total = 0; end = 0; placed = 0; current = 0;
+  // Pixels.
+  width = 0; row = 0; gap = 0; below = 0; bottom = 0;
+  turn = 0;
+  frame = 0;
+  shown = false;
+
+  /** `panel` covers the wall's upper left corner, and the rows leave space for it. `act(what, hit, tile)`: see `ACTS`.
+   * @param {HTMLElement} list @param {HTMLElement} panel
+   * @param {{ open(hit: Hit): void, act(what: Act, hit: Hit, tile: Tile): void }} actions */
   constructor(list, panel, { open, act }) {
-    Object.assign(this, { list, panel, act, source: {}, hits: [], tiles: new Map(), placed: 0, bottom: 0, current: 0, turn: 0 });
+    this.list = list;
+    this.stage = sure(list.parentElement);
+    this.panel = panel;
+    this.act = act;
     this.line = el('li', { className: 'line', hidden: true }, el('span', {}, 'Less like it from here'));
     list.addEventListener('click', (event) => {
-      const tile = event.target.closest('.hit');
-      const what = event.target.dataset.act;
-      if (what) act(what, tile.hit, tile);
+      const tile = tileOf(event);
+      const what = /** @type {Act | undefined} */ (targetOf(event).dataset.act);
+      if (tile && what) act(what, tile.hit, tile);
       else if (tile) open(tile.hit);
     });
     list.addEventListener('keydown', (event) => this.#key(event));
     addEventListener('scroll', () => this.#settle(), { passive: true });
     const watch = new ResizeObserver(() => this.#resized());
-    watch.observe(list.parentElement);
+    watch.observe(this.stage);
     watch.observe(panel);
   }
 
-  /** Waits briefly until the ratios of the first new hits are known, to avoid drawing twice. Returns false if it was called again since. */
+  /** Waits briefly until the ratios of the first new hits are known, to avoid drawing twice. Returns false if it was called again since.
+   * @param {Hit[]} hits @param {string} collection */
   async prepare(hits, collection, timeout = this.hits.length ? 200 : 1500) {
-    const turn = (this.turn += 1);
+    const turn = ++this.turn;
     forgetWaiting();
     const first = expect(hits, collection).map(({ ready }) => ready);
     await Promise.race([Promise.all(first), pause(timeout)]);
@@ -50,6 +77,8 @@ export class Wall {
   /**
    * Shows hits: those before `end` normally, the others dimmed. If `scroll` is null, the page does not scroll. While there is a
    * `source.more()`, it loads more hits, up to `total` if that is known.
+   * @param {Hit[]} hits
+   * @param {{ collection: string, under: string, source: Answer, total?: number, end?: number, scroll?: number | null }} options
    */
   show(hits, { collection, under, source, total = 0, end = hits.length, scroll = null }) {
     if (collection !== this.collection) this.tiles.clear();
@@ -61,43 +90,48 @@ export class Wall {
     this.shown ||= hits.length > 0;
   }
 
-  /** The tile of a hit, if it has been placed. */
+  /** The tile of a hit, if it has been placed.
+   * @param {string | null} id */
   tile(id) {
-    const tile = this.tiles.get(id);
+    const tile = id === null ? undefined : this.tiles.get(id);
     return tile?.isConnected ? tile : undefined;
   }
 
+  /** @param {string} id */
   focus(id) {
     const index = this.hits.findIndex((hit) => hit.id === id);
     if (index < 0 || index >= this.placed) return;
     this.#select(index, { preventScroll: true });
-    const { top, bottom } = this.tile(id).getBoundingClientRect();
-    if (bottom < 60 || top > innerHeight) this.tile(id).scrollIntoView({ block: 'center', behavior: 'instant' });
+    const tile = sure(this.tile(id));
+    const { top, bottom } = tile.getBoundingClientRect();
+    if (bottom < 60 || top > innerHeight) tile.scrollIntoView({ block: 'center', behavior: 'instant' });
   }
 
   #size() {
-    return [this.list.parentElement.clientWidth, this.panel.offsetWidth, this.panel.offsetHeight].join();
+    return [this.stage.clientWidth, this.panel.offsetWidth, this.panel.offsetHeight].join();
   }
 
   #resized() {
-    if (!this.list.parentElement.clientWidth || this.#size() === this.size) return;
+    if (!this.stage.clientWidth || this.#size() === this.size) return;
     const top = [...this.tiles.values()].find((tile) => tile.isConnected && tile.getBoundingClientRect().bottom > 80);
     const before = top?.getBoundingClientRect().top;
     this.#lay(null);
-    if (top && scrollY > 0) scrollBy(0, top.getBoundingClientRect().top - before);
+    if (top && scrollY > 0) scrollBy(0, top.getBoundingClientRect().top - sure(before));
   }
 
+  /** @param {number | null} scroll */
   #lay(scroll) {
-    const width = this.list.parentElement.clientWidth;
+    const width = this.stage.clientWidth;
     const over = getComputedStyle(this.panel).position === 'absolute';
     const [offsetWidth, offsetHeight] = over ? [this.panel.offsetWidth, this.panel.offsetHeight] : [0, 0];
     this.size = this.#size();
     const style = getComputedStyle(this.list);
+    /** @param {string} name */
     const pixels = (name) => parseFloat(style.getPropertyValue(name));
     Object.assign(this, { width, row: pixels('--row'), gap: pixels('--gap'), below: pixels('--below'), placed: 0, bottom: 0 });
     const old = this.tiles;
     this.tiles = new Map();
-    for (const hit of this.hits) if (old.has(hit.id)) this.tiles.set(hit.id, old.get(hit.id));
+    for (const hit of this.hits) if (old.has(hit.id)) this.tiles.set(hit.id, sure(old.get(hit.id)));
     this.line.hidden = true;
     this.kept = [];
     const beside = width - offsetWidth > width * 0.35 && offsetWidth > 0;
@@ -117,7 +151,7 @@ export class Wall {
     }
     this.bottom = Math.max(this.bottom, offsetHeight && offsetHeight + this.below);
     this.#settle(scroll ?? scrollY);
-    const focused = document.activeElement;
+    const focused = /** @type {HTMLElement} */ (document.activeElement);
     this.list.replaceChildren(...this.kept);
     this.kept = null;
     if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true });
@@ -142,15 +176,17 @@ export class Wall {
     if (this.source.more && !this.source.busy && this.hits.length - this.placed < FIRST * 2) this.#extend(this.source);
   }
 
+  /** @param {Partial<Answer>} source */
   async #extend(source) {
     source.busy = true;
-    await source.more().catch(() => pause(3000));
+    await source.more?.().catch(() => pause(3000));
     source.busy = false;
     if (source !== this.source) return;
     this.end = this.hits.length;
     this.#settle();
   }
 
+  /** @param {number} i */
   #ratio(i) {
     const entry = thumbnail(this.collection, this.hits[i].id);
     if (!entry.ratio && !entry.heard) {
@@ -170,11 +206,13 @@ export class Wall {
     this.#add(this.line);
   }
 
+  /** @param {HTMLElement} node */
   #add(node) {
     if (this.kept) this.kept.push(node);
     else this.list.append(node);
   }
 
+  /** @param {import('./rows.js').Row} row @param {number} left @param {number} width */
   #place({ to, height }, left, width) {
     let x = left;
     const shapes = this.hits.slice(this.placed, to).map((hit) => thumbnail(this.collection, hit.id).ratio ?? 4 / 3);
@@ -193,37 +231,41 @@ export class Wall {
     this.bottom += height + this.below;
   }
 
+  /** @param {Hit} hit @param {number} index */
   #tile(hit, index) {
     let tile = this.tiles.get(hit.id);
     const entry = thumbnail(this.collection, hit.id);
     if (!tile) {
       const show = el('button', { className: 'show' }, entry.image);
+      /** @param {Act} what @param {string} text @param {string} label */
       const act = (what, text, label) => el('button', { tabIndex: -1, title: label, 'aria-label': `${label}: ${hit.id}`, 'data-act': what }, text);
       const marks = el('span', { className: 'marks' }, act('more', '+', 'More of this'), act('less', '−', 'Less of this'), act('like', 'More like this', 'More like this'));
       const words = el('span', { className: 'words', 'aria-hidden': 'true' }, el('b', {}, hit.id), el('small'));
-      tile = el('li', { className: 'hit' }, show, words, marks, el('i', { className: 'bar' }), el('small', { className: 'under' }));
+      tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, show, words, marks, el('i', { className: 'bar' }), el('small', { className: 'under' }))));
       this.tiles.set(hit.id, tile);
-      entry.ready.then(() => entry.missing && this.#describe(tile, show, hit));
+      entry.ready.then(() => (entry.missing ? this.#describe(sure(tile), show, hit) : null));
     }
-    if (tile.hit !== hit && !entry.missing) outline($('.show', tile), hit, entry.image);
+    if (tile.hit !== hit && !entry.missing) outline(sure($('.show', tile)), hit, entry.image);
     tile.hit = hit;
     const rating = hit.relevance ?? hit.score;
     if (tile.under !== this.under) this.#caption(tile, this.under);
     $('small', tile).replaceChildren(...(rating == null ? [] : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), rating.toFixed(2)]));
     $('.bar', tile).style.width = `${Math.round(Math.max(0, rating ?? 0) * 100)}%`;
     tile.classList.toggle('dim', index >= this.end);
-    $('.show', tile).tabIndex = index === this.current ? 0 : -1;
+    sure($('.show', tile)).tabIndex = index === this.current ? 0 : -1;
     return tile;
   }
 
-  /** Writes an attribute under a picture. */
+  /** Writes an attribute under a picture.
+   * @param {Tile} tile @param {string} name */
   async #caption(tile, name) {
     tile.under = name;
     const found = name ? (await details(this.collection, tile.hit.id)).all : {};
     if (tile.under === name) $('.under', tile).textContent = name in found ? readable(found[name]) : '';
   }
 
-  /** Replaces a missing thumbnail with the picture's attributes. */
+  /** Replaces a missing thumbnail with the picture's attributes.
+   * @param {Tile} tile @param {HTMLElement} show @param {Hit} hit */
   async #describe(tile, show, hit) {
     tile.classList.add('bare');
     const facts = el('span', { className: 'facts' });
@@ -232,18 +274,21 @@ export class Wall {
     facts.textContent = Object.entries(found).map(([name, value]) => `${name}: ${readable(value)}`).join('\n');
   }
 
+  /** @param {number} index @param {FocusOptions} [options] */
   #select(index, options) {
-    const button = (i) => this.tiles.get(this.hits[i]?.id)?.querySelector('.show');
-    if (button(this.current)) button(this.current).tabIndex = -1;
+    const [old, button] = [this.current, index].map((i) => /** @type {Maybe<HTMLElement>} */ (this.tiles.get(this.hits[i]?.id)?.querySelector('.show')));
+    if (old) old.tabIndex = -1;
     this.current = index;
-    button(index).tabIndex = 0;
-    button(index).focus(options);
+    sure(button).tabIndex = 0;
+    sure(button).focus(options);
   }
 
+  /** @param {KeyboardEvent} event */
   #key(event) {
-    const tile = event.target.closest('.hit');
+    const tile = tileOf(event);
     if (!tile || event.ctrlKey || event.metaKey || event.altKey) return;
-    const box = (i) => this.tiles.get(this.hits[i].id).getBoundingClientRect();
+    /** @param {number} i */
+    const box = (i) => sure(this.tiles.get(this.hits[i].id)).getBoundingClientRect();
     const to = stepTo(event.key, this.hits.indexOf(tile.hit), this.placed, box);
     if (ACTS[event.key]) this.act(ACTS[event.key], tile.hit, tile);
     else if (to !== null) this.#select(to);

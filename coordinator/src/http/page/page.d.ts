@@ -1,0 +1,110 @@
+// The types that the page's scripts share. Those of the server's answers are in rest.d.ts.
+
+type Maybe<T> = T | null | undefined;
+
+/** The elements that `$` finds, where more is known than that they are there. With null, they come and go. */
+interface Elements {
+  '#text': HTMLInputElement;
+  '#filter': HTMLInputElement;
+  '#file': HTMLInputElement;
+  '#key-field': HTMLInputElement;
+  '#collection': HTMLSelectElement;
+  '#key': HTMLDialogElement;
+  '#keys': HTMLDialogElement;
+  '#setup': HTMLDialogElement;
+  '#viewer': HTMLDialogElement;
+  'meta[name=endpoint]': HTMLMetaElement;
+  progress: HTMLProgressElement;
+  '#notice': HTMLElement | null;
+  '#sum': HTMLElement | null;
+  '.show': HTMLElement | null;
+  [withCondition: `${string}${' img' | ']' | '] button'}`]: HTMLElement | null;
+}
+type Found<Selector> = Selector extends keyof Elements ? Elements[Selector] : HTMLElement;
+/** What `el` takes. Children that are falsy are left out. */
+type Properties<E> = { [Name in keyof E]?: E[Name] | null } & { [attribute: `${string}-${string}`]: string | boolean };
+type Child = Maybe<Node | string | false | 0>;
+
+/** What is caught: an error of api.js, or any other. */
+type Problem = Error & Partial<import('./api.js').ApiError>;
+/** With `quiet`, a request never asks the user for a key. */
+type Sending = Omit<RequestInit, 'headers'> & { quiet?: boolean; headers?: Record<string, string> };
+/** Of a query string. */
+type Params = Record<string, string | number | boolean | number[]>;
+/** A part of a search. */
+interface Target { picture?: Blob; like?: string; text?: string; weight?: number; box?: number[] }
+
+/** A part of a picture, in fractions of its width and height. */
+interface Part { x: number; y: number; w: number; h: number }
+type Query = { like: string; file?: undefined; name?: undefined } | { like?: undefined; file: File; name: string };
+/** `foreign`: it comes from another server, so its pixels cannot be read. */
+type QueryImage = HTMLImageElement & { foreign?: boolean };
+interface Mark { id: string; way: 'more' | 'less' }
+/** What the user can do with a picture. */
+type Act = Mark['way'] | 'like';
+
+/** A hit of a search, or a picture of a list, which has only an id. */
+type Hit = Partial<Rest.Hit> & { id: string };
+/** `more()` loads the next pictures of a list into `hits`; null at the end. The wall is `busy` with that. */
+interface Answer extends Partial<Omit<Rest.Search, 'hits'>> {
+  hits: Hit[];
+  more?: ((stop?: AbortSignal) => Promise<void>) | null;
+  busy?: boolean;
+}
+
+/** What the page shows, or is to show. */
+interface State {
+  /** None if the server has no collection. */
+  collection?: string | null;
+  query: Query | null;
+  image?: QueryImage | null;
+  part?: Part | null;
+  text: string;
+  marks: Mark[];
+  models: string[];
+  filter: string;
+  /** The attribute that is shown under each picture. */
+  under: string;
+  alike: boolean;
+  distinct: boolean;
+  /** Why the last picture could not be read. */
+  refusal?: string;
+  answer?: Answer;
+  /** The answer may have pictures that are hidden now. */
+  stale?: boolean;
+  scroll?: number;
+  /** Finds the state again from the browser's history. */
+  key?: number;
+}
+type Answered = State & { answer: Answer };
+/** How the page goes to a state. `from`: the picture that moves. `ahead`: the answer, if it was asked for already. */
+interface Going { how?: 'push' | 'replace'; from?: Maybe<HTMLElement>; wait?: number; ahead?: Maybe<Promise<Answer>>; note?: string }
+/** A view whose script is loaded when it is first needed. */
+interface View { show(collection: string | undefined, kind: string | undefined, search: State): void; leave(): void }
+
+/** The attributes of a stored picture: its `own`, and `all` with those of its file. */
+interface Details { own: Rest.Attributes; all: Rest.Attributes }
+interface Thumbnail {
+  collection: string;
+  id: string;
+  image: HTMLImageElement;
+  /** Width by height, once it is known. `ready` waits for that, and `settled()` ends the waiting. */
+  ratio?: number;
+  ready: Promise<void>;
+  settled(): void;
+  attributes: Promise<Details>;
+  tell(details: Details): void;
+  begun?: boolean;
+  loaded?: boolean;
+  missing?: boolean;
+  foreign?: boolean;
+  /** The wall waits for it. */
+  heard?: boolean;
+}
+
+/** `order`: the ids of its images, as they were first shown. */
+type Group = Rest.DuplicateGroup & { order?: string[] };
+/** The request that decides about duplicates. */
+interface Decision { keep?: string[]; hide?: string[]; show?: string[]; reset?: string[]; not_duplicates?: { ids: string[] }[] }
+/** Takes a change back, and returns whether the page is up to date then. */
+type Undo = () => Promise<boolean | undefined>;

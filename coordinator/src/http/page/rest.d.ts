@@ -1,0 +1,107 @@
+// The answers of the REST API, as far as the page reads them. See proto/omma/v1, and proto/generate/src/json.rs for
+// their form: only absent messages, `optional` fields and a few others are left out. Durations are seconds.
+declare namespace Rest {
+  interface Failure { code: string; reason: string; message: string; fields: { field: string; description: string }[] }
+  /** The token is empty on the last page. */
+  interface Paged { next_page_token: string }
+  /** In fractions of a picture's width and height. */
+  interface Box { left: number; top: number; width: number; height: number }
+
+  /** api.js reads the integers that a number would round as BigInts. */
+  type Value = string | number | bigint | boolean | string[] | { time: string };
+  type Attributes = Record<string, Value>;
+  /** Those that the page knows by name. There are more. */
+  type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string } }
+    & Partial<Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>>;
+
+  interface Vector { name: string; id: number; model: string; state: string; regions: boolean }
+  interface Collection { name: string; image_count?: number; picture_url: string; vectors: Vector[] }
+  interface Collections extends Paged { collections: Collection[] }
+
+  /** `thumbnail`: a JPEG in base64. */
+  interface Image { id: string; attributes: Attributes; file_attributes: Attributes; thumbnail?: string }
+  interface Images { images: Image[] }
+  interface ValueCount { value: Value; image_count: number }
+  interface Counts { attributes: Record<string, { values: ValueCount[] }> }
+
+  interface Hit { id: string; score: number; relevance?: number; box?: Box; located?: boolean; because_of?: string }
+  interface Search {
+    hits: Hit[];
+    vectors: string[];
+    unknown_words: string[];
+    unseen_count: number;
+    without_regions_count?: number;
+    coverage?: { groups_asked: number; groups_answered: number };
+    timings?: { total?: number; second_look?: number };
+  }
+  interface Recommendations { hits: Hit[]; vector: string; unseen_count: number }
+
+  interface Job {
+    job_id: number;
+    collection: string;
+    kind: 'delete_matching' | 'fill_vector' | 'find_duplicates';
+    vector: string;
+    state: 'running' | 'paused' | 'waiting' | 'done' | 'cancelled';
+    done_count: number;
+    remaining_count: number;
+    skipped_count: number;
+    images_per_second: number;
+    time_left?: number;
+    problem: string;
+  }
+  interface Jobs { jobs: Job[] }
+
+  interface Node {
+    node_id: string;
+    address: string;
+    reachable: boolean;
+    version: string;
+    uptime?: number;
+    encoder?: { device: string };
+    zone: string;
+    state: 'unspecified' | 'active' | 'draining' | 'drained' | 'replaced';
+    models: { name: string; loaded: boolean; problem: string }[];
+  }
+  interface Replica {
+    node_id: string;
+    reachable: boolean;
+    role: 'unspecified' | 'leader' | 'follower' | 'candidate' | 'learner';
+    image_count: number;
+    digest: string;
+    received_count: number;
+    thumbnail_bytes: number;
+  }
+  interface Group {
+    group_id: number;
+    leader_node_id: string;
+    replicas: Replica[];
+    agreement: 'unspecified' | 'equal' | 'catching_up' | 'different';
+  }
+  interface RequestCount { rpc: string; count: number; latencies: { up_to_ms: number; count: number }[] }
+  interface Cluster { nodes: Node[]; groups: Group[]; version: string; moves_paused: boolean; requests: RequestCount[] }
+  interface Progress { phase: string; done: number; total: number }
+  interface Move extends Progress { group_id: number; from_node_id: string; to_node_id: string }
+  interface SlotMove extends Progress { from_group_id: number; to_group_id: number; slot_count: number }
+  interface Moves { moves: Move[]; slot_moves: SlotMove[] }
+
+  type CopyKind = 'identical' | 'same_picture' | 'part_of' | 'another_shot';
+  interface Relation { kind: CopyKind; is_whole: boolean; box?: Box; transform: number[]; differences: string[] }
+  /** Each image of a group but the first has a `relation`. */
+  interface Duplicate {
+    id: string;
+    relation?: Relation;
+    keep: boolean;
+    reason: string;
+    decision?: 'unspecified' | 'kept' | 'hidden';
+    file_attributes: FileAttributes;
+    identical_to: string;
+  }
+  interface DuplicateGroup { images: Duplicate[] }
+  interface KindCount { kind: CopyKind; image_count: number; hidden_count: number }
+  interface Duplicates extends Paged { groups: DuplicateGroup[]; counts: KindCount[] }
+
+  interface Subscription { name: string; text: string; image_id: string; filter?: string | object }
+  interface Subscriptions { subscriptions: Subscription[] }
+  interface Event { id: string; score: number; time: string }
+  interface Events { events: Event[]; cursor: string; missed: boolean }
+}
