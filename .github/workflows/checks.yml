@@ -22,6 +22,8 @@ jobs:
         with: { python-version: "3.11" }
       - run: .github/prepare-runner disk rust tests
       - run: .ci/run
+        # The test pictures are not in the repository, and the runner's user is not root.
+        env: { OMMA_ALLOWED_SKIPS: test-data mounts }
       - if: failure()
         uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: cluster-logs, path: ~/.cache/omma-ci/target/cluster-logs, retention-days: 7 }

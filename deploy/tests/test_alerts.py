@@ -1,7 +1,6 @@
 """Checks that alerts and the dashboard keep clusters apart, and that promtool's tests cover every alert."""
 
 import json
-import os
 import re
 import subprocess
 
@@ -10,7 +9,6 @@ import yaml
 from conftest import MONITORED, OFFLINE, ROOT, one, render
 
 PROMETHEUS = ROOT / "deploy" / "prometheus"
-PROMTOOL = os.environ["PROMTOOL"]
 # Labels that distinguish the clusters in one Prometheus.
 APART = ["cluster", "namespace", "service", "job"]
 
@@ -120,9 +118,9 @@ def test_promtool_accepts_the_rules(tmp_path):
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
     (tmp_path / "test.yaml").write_text(TEST_OF_THE_RELEASE)
     for folder, file in ((PROMETHEUS, "alerts.test.yaml"), (tmp_path, "test.yaml")):
-        done = subprocess.run([PROMTOOL, "test", "rules", file], cwd=folder, capture_output=True, text=True)
+        done = subprocess.run(["promtool", "test", "rules", file], cwd=folder, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
-    done = subprocess.run([PROMTOOL, "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    done = subprocess.run(["promtool", "check", "rules", "rules.yaml"], cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
 
 
@@ -148,5 +146,5 @@ def test_a_backup_is_too_old_after_26_hours(tmp_path, hours, fires):
     firing = {"expr": 'count(ALERTS{alertstate="firing"})', "eval_time": "30h", "exp_samples": [{"labels": "{}", "value": 1}] * fires}
     test = {"interval": "5m", "input_series": series, "promql_expr_test": [firing]}
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "evaluation_interval": "5m", "tests": [test]}))
-    done = subprocess.run([PROMTOOL, "test", "rules", "test.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    done = subprocess.run(["promtool", "test", "rules", "test.yaml"], cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -1,4 +1,4 @@
-"""Tests the similarity backend with FiftyOne and its database. `CHECK_FIFTYONE=1 client/python/check` installs them."""
+"""Tests the similarity backend with FiftyOne and its database. `client/python/check fiftyone` installs them."""
 
 from collections.abc import Iterator
 from typing import Any
