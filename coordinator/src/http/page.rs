@@ -65,14 +65,11 @@ static FILES: LazyLock<Vec<(&str, Bytes)>> = LazyLock::new(|| {
     let app = format!("{}export {{ {shared} }};\n", joined(SCRIPTS));
     let view = |name, scripts| {
         let (scripts, own) = (joined(scripts), module(name));
-        (
-            name,
-            compact(&format!("import {{ {shared} }} from './app.js';\n{scripts}export const {{ open }} = {own};\n"))
-                .into(),
-        )
+        let script = format!("import {{ {shared} }} from './app.js';\n{scripts}export const {{ open }} = {own};\n");
+        (name, compact_script(&script).into())
     };
     others
-        .chain([("app.js", compact(&app).into()), view("duplicates.js", DUPLICATES), view("events.js", EVENTS)])
+        .chain([("app.js", compact_script(&app).into()), view("duplicates.js", DUPLICATES), view("events.js", EVENTS)])
         .collect()
 });
 
@@ -120,6 +117,13 @@ fn compact(source: &str) -> String {
 fn without_types(line: &str) -> String {
     let around = line.split_once("/** @").and_then(|(before, rest)| Some((before, rest.split_once("*/ ")?.1)));
     around.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}{}", without_types(after)))
+}
+
+/// Also leaves out the spaces around `=`, in lines that can have neither a quoted text nor a pattern.
+fn compact_script(source: &str) -> String {
+    let line =
+        |line: &str| if line.contains(['\'', '"', '`', '/']) { line.to_owned() } else { line.replace(" = ", "=") };
+    compact(source).split_inclusive('\n').map(line).collect()
 }
 
 /// Also leaves out the spaces around a style sheet's punctuation. Its quoted texts must not have any such.
@@ -272,7 +276,7 @@ mod tests {
     #[test]
     fn the_page_stays_small() {
         let view_of = |name: &str| ["duplicates.", "events."].into_iter().find(|view| name.starts_with(view));
-        for (view, limit) in [(None, 120_500), (Some("duplicates."), 39_000), (Some("events."), 10_000)] {
+        for (view, limit) in [(None, 119_000), (Some("duplicates."), 39_000), (Some("events."), 10_000)] {
             let files = FILES.iter().filter(|(name, _)| view_of(name) == view);
             let bytes: usize = files.map(|(_, content)| content.len()).sum();
             assert!(bytes < limit, "{bytes}");
@@ -285,6 +289,7 @@ mod tests {
         assert_eq!(compact(source), "d('//e'); // f\n* { h }\n");
         let typed = "/** @param {A} a */\n  /** @type {B} */ b = /** @type {C} */ (c);\n";
         assert_eq!(compact(typed), "b = (c);\n");
+        assert_eq!(compact_script("a = b === c;\nd = 'e = f';\n"), "a=b === c;\nd = 'e = f';\n");
         assert_eq!(compact_style("a :is(b, c) { d: 1 - 2; e: f; }"), "a :is(b,c){d:1 - 2;e:f}\n");
     }
 
