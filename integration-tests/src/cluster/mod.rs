@@ -1,6 +1,6 @@
 //! A real cluster on loopback: processes, ports, data folders and logs. Tests can inject faults.
 //!
-//! Tests that inject no faults share one cluster ([`Cluster::shared`]). The others have their own, two at a time.
+//! Tests that inject no faults share one cluster ([`Cluster::shared`]). The others have their own.
 
 mod faults;
 mod options;
@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use omma_proto::v1::GetClusterStatusResponse;
-use tokio::sync::SemaphorePermit;
 
 pub use self::options::ClusterOptions;
 use crate::client::Client;
@@ -30,9 +29,8 @@ pub struct Cluster {
     network: Option<Network>,
     paths: ClusterPaths,
     secured: Option<Secured>,
-    // Dropped after the processes, and before the next cluster may start.
+    // Dropped after the processes.
     _watchdog: Watchdog,
-    _gate: Option<SemaphorePermit<'static>>,
 }
 
 /// Folders and flags that the processes share.

@@ -1,8 +1,8 @@
 //! Starts the processes of a test cluster.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -20,8 +20,19 @@ use crate::watchdog::Watchdog;
 /// Longest time until a new cluster is ready.
 const READY: Duration = Duration::from_secs(60);
 
-/// Clusters that run at the same time. More would cause timeouts on two cores.
-static GATE: Semaphore = Semaphore::const_new(2);
+/// Waits until fewer tests use clusters than the machine has cores; more would cause timeouts. The test keeps its turn until it
+/// ends, for all of its clusters.
+async fn wait_for_turn() -> Result<()> {
+    static TURNS: LazyLock<Semaphore> =
+        LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(2, usize::from)));
+    // Each test has a thread of its own.
+    thread_local!(static TURN: RefCell<Option<SemaphorePermit<'static>>> = const { RefCell::new(None) });
+
+    if TURN.with_borrow(Option::is_none) {
+        TURN.set(Some(TURNS.acquire().await?));
+    }
+    Ok(())
+}
 
 impl Cluster {
     /// Starts a cluster and waits until it is ready.
@@ -30,12 +41,14 @@ impl Cluster {
     /// If a binary or the runtime library is missing, or the cluster is not ready within a minute. The error includes the
     /// ends of the logs.
     pub async fn start(options: ClusterOptions) -> Result<Self> {
-        let gate = GATE.acquire().await?;
-        Self::ready(options, Some(gate)).await
+        wait_for_turn().await?;
+        let cluster = Self::spawn(options, &onnxruntime().await?)?;
+        cluster.wait_ready(READY).await?;
+        Ok(cluster)
     }
 
     /// The cluster that all tests without faults share: three nodes, three groups, replication three. Each test uses its own
-    /// collections. It stops when the last test that has asked for it ends, because even an idle one takes half a core without
+    /// collections. It stops when the last test that has asked for it ends, because even an idle one takes a third of a core without
     /// optimisation.
     ///
     /// # Errors
@@ -45,12 +58,13 @@ impl Cluster {
         // Each test has a thread of its own.
         thread_local!(static OF_THIS_TEST: Cell<Option<Arc<Cluster>>> = const { Cell::new(None) });
 
+        wait_for_turn().await?;
         let (running, starts) = &mut *SHARED.lock().await;
         let cluster = match running.upgrade() {
             Some(cluster) => cluster,
             None => {
                 *starts += 1;
-                Arc::new(Self::ready(ClusterOptions::named(&format!("shared-{starts}")), None).await?)
+                Arc::new(Self::start(ClusterOptions::named(&format!("shared-{starts}"))).await?)
             }
         };
         *running = Arc::downgrade(&cluster);
@@ -58,13 +72,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    async fn ready(options: ClusterOptions, gate: Option<SemaphorePermit<'static>>) -> Result<Self> {
-        let cluster = Self::spawn(options, gate, &onnxruntime().await?)?;
-        cluster.wait_ready(READY).await?;
-        Ok(cluster)
-    }
-
-    fn spawn(options: ClusterOptions, gate: Option<SemaphorePermit<'static>>, runtime: &Path) -> Result<Self> {
+    fn spawn(options: ClusterOptions, runtime: &Path) -> Result<Self> {
         let target = target_folder()?;
         let logs = target.join("cluster-logs").join(&options.name);
         if logs.exists() {
@@ -97,7 +105,7 @@ impl Cluster {
             let process = Process::new(name, binary("omma-coordinator")?, arguments, log, &run);
             coordinators.push(Coordinator { process, address, admin });
         }
-        let cluster = Self { options, shards, coordinators, network, paths, secured, _watchdog: watchdog, _gate: gate };
+        let cluster = Self { options, shards, coordinators, network, paths, secured, _watchdog: watchdog };
         for process in cluster.processes() {
             process.start()?;
         }

@@ -21,13 +21,25 @@ const MOST_TIME: Duration = Duration::from_secs(20);
 const MOST_MEMORY: u64 = 2 << 30;
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_hostile_file_costs_at_most_one_error() -> Result<()> {
+    // The encoder's own tests decode all files.
+    put_files("hostile", 4).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: four times as many files"]
 async fn every_hostile_file_costs_at_most_one_error() -> Result<()> {
+    put_files("every_hostile", 1).await
+}
+
+/// Puts every `step`-th file.
+async fn put_files(name: &str, step: usize) -> Result<()> {
     let Some(folder) = shared_data("malformed") else { return Ok(()) };
-    let files = files(&folder)?;
+    let files: Vec<_> = files(&folder)?.into_iter().step_by(step).collect();
     ensure!(files.len() > 100, "only {} files in {}", files.len(), folder.display());
     let valid = valid_files(&folder)?;
     ensure!(!valid.is_empty(), "no valid file in the manifest");
-    let cluster = Cluster::start(ClusterOptions::single("hostile")).await?;
+    let cluster = Cluster::start(ClusterOptions::single(name)).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
 

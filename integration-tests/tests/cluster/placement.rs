@@ -171,6 +171,7 @@ async fn a_node_joins_another_is_drained_and_can_go() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: like `wiped_node`, but during writes"]
 async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
     let (cluster, _, ingest) = start("wiped_node", 3, &[]).await?;
     let before = node_status(&cluster, &cluster.status().await?, 1)?.node_id;
@@ -195,6 +196,7 @@ async fn a_node_with_a_new_disk_is_rebuilt() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: waits until the node is given up"]
 async fn a_node_that_stays_away_is_replaced_and_may_come_back() -> Result<()> {
     let (cluster, _, ingest) = start("stays_away", 4, &["--replace-after", "8"]).await?;
     let status = cluster.status().await?;

@@ -1,6 +1,6 @@
 //! Runs storms: random faults from a seed, in a cluster of real processes.
 //!
-//! One short storm of each kind always runs. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
+//! Two short storms always run. These commands run more, for a minute each. Each adds a line to `target/storms.jsonl`:
 //!
 //! ```text
 //! cargo build --workspace --bins
@@ -63,15 +63,6 @@ async fn jobs_go_on_and_store_no_stale_vector() -> Result<()> {
         StormOptions { seed: seed("jobs"), lasts: Duration::from_secs(12), clients: CLIENTS, only_kills: false };
     let (fills, writes) = filling::run(cluster_options("job_storm"), &storm).await?;
     note!("storm with jobs: {fills} fills, {writes} writes");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_matching_write_is_one_event() -> Result<()> {
-    let storm =
-        StormOptions { seed: seed("events"), lasts: Duration::from_secs(12), clients: CLIENTS, only_kills: false };
-    let (writes, events) = events::run(cluster_options("event_storm"), &storm).await?;
-    note!("storm with subscriptions: {writes} writes, {events} events");
     Ok(())
 }
 

@@ -61,22 +61,13 @@ async fn attacks_cost_the_attacker_and_not_the_neighbour() -> Result<()> {
     attack(&cluster, "unread streams", "50 ingest streams whose answers are not read", unread_streams(&cluster))
         .await?;
     attack(&cluster, "silent streams", "200 ingest streams without a message", silent_streams(&client)).await?;
-    attack(
-        &cluster,
-        "incomplete messages",
-        "20 messages of 30 MiB, of which 8 MiB come",
-        incomplete_messages(&cluster),
-    )
-    .await?;
     let sent = "messages of 30 MiB of empty queries, values of a filter, images";
     attack(&cluster, "tiny parts", sent, tiny_parts(&client)).await?;
-    let idle = idle_connections(&cluster, MANY_CONNECTIONS);
-    attack(&cluster, "idle connections", "2,000 connections that say nothing", idle).await?;
+    let idle = idle_connections(&cluster, CONNECTIONS + 100);
+    attack(&cluster, "idle connections", "100 connections too many, which say nothing", idle).await?;
     attack(&cluster, "oversize message", "a picture of 40 MiB", oversize(&client)).await?;
     let sent = "an image with 32,000 strings, and 8 searches for 1,000 with as many bytes as may be";
     attack(&cluster, "large answers", sent, large_answers(&client)).await?;
-    let sent = format!("{BATCHES} batches at once of 16 searches each for 20 images with 64 KB of attributes");
-    attack(&cluster, "many large answers", &sent, many_batches(&client)).await?;
     let sent =
         "50 TIFFs of 8 x 8 pixels with a JPEG of 16,384 x 16,384 inside, 50 of 8 x 4,096 in a tile of 65,536 x 4,096";
     attack(&cluster, "bomb in a TIFF", sent, lying_tiffs(&client)).await

@@ -18,7 +18,7 @@ use super::family;
 const PATIENCE: Duration = Duration::from_secs(180);
 /// With more, the model would not name all copies of such alike drawings, and the test would be about the model.
 const SCENES: u64 = 3;
-/// Further drawings, so that the job takes several steps.
+/// Further drawings, which are small and quick to compare, so that the job takes several steps.
 const OTHERS: u64 = 100;
 
 async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
@@ -48,7 +48,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     let files = (0..SCENES).map(family).collect::<Result<Vec<_>>>()?.into_iter().flatten();
     let mut images: Vec<_> = files.map(|(id, bytes)| image_from_picture(id, bytes)).collect();
     for n in 0..OTHERS {
-        images.push(image_from_picture(format!("other-{n}"), jpeg(&draw(1000 + n, 400, 300), 90)?));
+        images.push(image_from_picture(format!("other-{n}"), jpeg(&draw(1000 + n, 120, 90), 90)?));
     }
     let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
     store(&omma, &images).await?;
