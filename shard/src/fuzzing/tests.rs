@@ -250,7 +250,7 @@ fn messages() -> Vec<Vec<u8>> {
         ask.encode_to_vec(),
         node::VoteResponse { vote, vote_granted: true, last_log_id: id(7) }.encode_to_vec(),
         append.encode_to_vec(),
-        answer(R::HigherVote(vote.unwrap())),
+        answer(R::Conflict(node::RaftLogId::default())),
         answer(R::Accepted(node::AppendAccepted { matching: id(7) })),
         header.encode_to_vec(),
         node::InstallSnapshotResponse { vote }.encode_to_vec(),

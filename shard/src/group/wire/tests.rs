@@ -35,7 +35,7 @@ fn memberships() -> impl Strategy<Value = Membership> {
     })
 }
 
-fn payloads() -> impl Strategy<Value = EntryPayload<Command, u64, BasicNode>> {
+fn payloads() -> impl Strategy<Value = EntryPayload<Command, Membership>> {
     prop_oneof![
         Just(EntryPayload::Blank),
         proptest::collection::vec(any::<u8>(), 0..200)
