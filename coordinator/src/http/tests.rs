@@ -1,6 +1,7 @@
 //! Tests all routes against a service that records what arrives, and accepts nothing.
 
 mod every_field;
+mod page_types;
 
 use std::convert::Infallible;
 use std::sync::Arc;
