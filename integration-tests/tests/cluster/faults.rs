@@ -194,7 +194,7 @@ async fn searches_go_on_while_a_node_is_down() -> Result<()> {
         let (begin, mut failures, mut answered) = (Instant::now(), 0, 0);
         let mut longest = Duration::ZERO;
         let mut last = Instant::now();
-        while answered < 50 && begin.elapsed() < Duration::from_secs(5) {
+        while begin.elapsed() < Duration::from_secs(5) {
             let a = &acknowledged[(answered * 7 + node) % acknowledged.len()];
             match client.search(COLLECTION, by_vector(&a.vector), 1).await {
                 Ok(found) => {

@@ -23,9 +23,10 @@ use serde_json::json;
 
 const CLIENTS: usize = 6;
 
-/// Even a small index keeps codes, in several parts.
-fn with_codes(options: ClusterOptions) -> ClusterOptions {
-    options.shard_flags(&["--codes-above-mib", "0", "--index-part-size", "60"])
+/// With every other seed, even a small index keeps codes, in several parts.
+fn either_index(name: &str, seed: u64) -> ClusterOptions {
+    let codes = ["--codes-above-mib", "0", "--index-part-size", "60"];
+    cluster_options(name).shard_flags(if seed.is_multiple_of(2) { &codes } else { &[] })
 }
 
 fn told(seed: u64, report: &Report) -> serde_json::Value {
@@ -52,7 +53,7 @@ fn told(seed: u64, report: &Report) -> serde_json::Value {
 async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
     let storm =
         StormOptions { seed: seed("storm"), lasts: Duration::from_secs(10), clients: CLIENTS, only_kills: false };
-    let report = run(with_codes(cluster_options("storm")), &storm).await?;
+    let report = run(either_index("storm", storm.seed), &storm).await?;
     note!("storm: {}", told(storm.seed, &report));
     Ok(())
 }
@@ -103,8 +104,7 @@ async fn many_storms() -> Result<()> {
     let mut failed = Vec::new();
     for seed in (0..storms).map(|i| first.wrapping_add(i)) {
         let storm = StormOptions { seed, lasts: Duration::from_secs(seconds), clients: CLIENTS, only_kills: false };
-        let options = cluster_options("many_storms");
-        let line = match run(if seed % 2 == 0 { with_codes(options) } else { options }, &storm).await {
+        let line = match run(either_index("many_storms", seed), &storm).await {
             Ok(report) => told(seed, &report),
             Err(error) => {
                 note!("storm FAILED: {error:#}");

@@ -76,7 +76,6 @@ async fn a_slow_replica_needs_only_one_snapshot_under_constant_writes() {
     cluster.end().await;
 }
 
-/// A wiped node returns under a new id at its old address. It must refuse messages for the old id.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peer_that_drops_connections_is_retried_with_a_pause() {
     const ATTEMPTS: u32 = 30;
@@ -93,6 +92,7 @@ async fn a_peer_that_drops_connections_is_retried_with_a_pause() {
     cluster.end().await;
 }
 
+/// A wiped node returns under a new id at its old address. It must refuse messages for the old id.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_does_not_acknowledge_for_its_old_id() {
     let mut cluster = Cluster::formed(3, RaftTimings::default()).await;
