@@ -19,14 +19,19 @@ pub fn repository() -> PathBuf {
 /// Under CI, unless `OMMA_ALLOWED_SKIPS` names the need.
 #[track_caller]
 pub fn skip(need: &str) {
-    let status = skip_command(need).status();
+    skip_part(need, "");
+}
+
+#[track_caller]
+fn skip_part(need: &str, part: &str) {
+    let status = skip_command(need, part).status();
     assert!(status.as_ref().is_ok_and(|status| status.success()), "this test needs {need}: {status:?}");
 }
 
-fn skip_command(need: &str) -> Command {
+fn skip_command(need: &str, part: &str) -> Command {
     let mut command = Command::new(repository().join("scripts/skip"));
     // The test runner names each thread after its test.
-    command.arg(need).arg(std::thread::current().name().unwrap_or("a test"));
+    command.arg(need).arg(format!("{}{part}", std::thread::current().name().unwrap_or("a test")));
     command
 }
 
@@ -39,7 +44,7 @@ pub fn shared_data(relative: &str) -> Option<PathBuf> {
         None => repository().ancestors().map(|a| a.join("shared/data").join(relative)).find(|p| p.exists()),
     };
     if found.is_none() {
-        skip("test-data");
+        skip_part("test-data", &format!(", which reads shared/data/{relative},"));
     }
     found
 }
@@ -50,7 +55,7 @@ mod tests {
 
     /// Whether the test would pass, and what the user is told.
     fn skipped(need: &str, ci: &str, allowed: &str) -> (bool, String) {
-        let mut command = skip_command(need);
+        let mut command = skip_command(need, "");
         let output = command.envs([("CI", ci), ("OMMA_ALLOWED_SKIPS", allowed), ("OMMA_TEST_NOTES", "")]).output();
         output.map(|output| (output.status.success(), String::from_utf8(output.stderr).unwrap())).unwrap()
     }

@@ -13,13 +13,21 @@ use omma_integration_tests::note;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A server with the model and the photos, whose embeddings are checked; `None` if the model cannot be fetched.
+/// Asks with curl, so that a fault of `omma model get` does not look like one of the hub.
+async fn hub_serves(model: &str) -> Result<bool> {
+    let model = omma_common::models::recommended(model).context("no recommended model")?;
+    let hub = std::env::var("HF_ENDPOINT").unwrap_or_else(|_| "https://huggingface.co".to_owned());
+    let url = format!("{hub}/{}/resolve/main/model.safetensors", model.repository);
+    let curl = tokio::process::Command::new("curl").args(["-sfLI", "--max-time", "60", &url]).output().await?;
+    Ok(curl.status.success())
+}
+
+/// A server with the model and the photos, whose embeddings are checked; `None` if the hub does not serve it.
 async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
     let fetch = tokio::process::Command::new(binary("omma")?).args(["model", "get", model]).output().await?;
     if !fetch.status.success() {
         let said = String::from_utf8_lossy(&fetch.stderr);
-        ensure!(!said.contains("panicked"), "{said}");
-        note!("{model}: {said}");
+        ensure!(!hub_serves(model).await?, "{said}");
         omma_test_support::skip("hub");
         return Ok(None);
     }
