@@ -132,7 +132,8 @@ impl Writer {
         let active = &mut self.active;
         let bytes = frame(contents, active.at, active.salt, self.next);
         active.file.write_all_at(&bytes, active.at as u64)?;
-        if !crate::broken::skips_fsync() {
+        // Even the broken node keeps its votes: without them it could not start again.
+        if !crate::broken::skips_fsync() || contents.entries.is_empty() {
             active.file.sync_data()?;
         }
         let entries = active.at + HEADER + contents.record_headers.len();
