@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::{StreamExt, TryStreamExt};
-use omma_proto::v1::{BatchGetImagesRequest, Consistency, Query, SearchRequest};
+use omma_proto::v1::{BatchGetImagesRequest, Consistency, GetClusterStatusResponse, Query, SearchRequest};
 
 use super::load::{Records, hits, search};
 use super::values;
 use crate::client::{Client, by_vector, retrying, vector_image};
+use crate::cluster::Cluster;
 use crate::history::model::{Answer, Call};
 use crate::history::{Operation, Outcome};
 use crate::vectors::{generator, unit_vector};
@@ -98,20 +99,28 @@ pub struct Recall {
 impl Recall {
     /// Number of images.
     pub const IMAGES: usize = 1500;
-    const QUERIES: u64 = 200;
+    /// Codes miss about 5 of 1,000 neighbours, others on each replica. With fewer queries, chance alone could look like a loss.
+    const QUERIES: u64 = 400;
 
-    /// Stores the images.
+    /// Stores the images, and waits until the graphs have them. Before that, searches scan exact embeddings and miss nothing.
     ///
     /// # Errors
     /// If the images cannot be stored.
-    pub async fn prepare(client: &Client, collection: &str, seed: u64) -> Result<Self> {
+    pub async fn prepare(cluster: &Cluster, collection: &str, seed: u64) -> Result<Self> {
+        let client = cluster.client_of(0)?;
         let vector = |i: usize| unit_vector(&mut generator(seed, BASE + i as u64), values::DIMENSION);
         let base: Vec<Vec<f32>> = (0..Self::IMAGES).map(vector).collect();
         let images: Vec<_> = base.iter().enumerate().map(|(i, v)| vector_image(&name(i), v.clone())).collect();
         for batch in images.chunks(250) {
             client.store(collection, batch.to_vec(), PATIENCE).await?;
         }
-        Ok(Self { client: client.clone(), collection: collection.to_owned(), seed, base })
+        let indexed = async |_: &Cluster, status: GetClusterStatusResponse| {
+            let waiting: u64 = status.groups.iter().flat_map(|group| &group.replicas).map(|r| r.unindexed_count).sum();
+            ensure!(waiting == 0, "{waiting} images wait for a graph");
+            Ok(())
+        };
+        cluster.wait_until("indexed", PATIENCE, indexed).await?;
+        Ok(Self { client, collection: collection.to_owned(), seed, base })
     }
 
     /// Recall@10 of all queries, compared with an exact search over these images and the `others`, which also exist.

@@ -86,7 +86,7 @@ pub async fn run(cluster: ClusterOptions, storm: &StormOptions) -> Result<Report
 async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Event]) -> Result<Report> {
     let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
-    let recall = Recall::prepare(&clients[0], COLLECTION, storm.seed).await?;
+    let recall = Recall::prepare(cluster, COLLECTION, storm.seed).await?;
     let before = recall.measure(std::iter::empty()).await?;
 
     clients[0].create(PICTURES, None).await?;

@@ -228,8 +228,9 @@ struct Before {
 }
 
 impl Before {
-    async fn prepare(client: &Client, seed: u64) -> Result<Self> {
-        let recall = Recall::prepare(client, COLLECTION, seed).await?;
+    async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
+        let client = &cluster.client_of(0)?;
+        let recall = Recall::prepare(cluster, COLLECTION, seed).await?;
         let measured = recall.measure(std::iter::empty()).await?;
         let still: Vec<_> = (0..300u64).map(|i| (format!("still-{i}"), (1 << 41) + i)).collect();
         for images in still.chunks(100) {
@@ -299,7 +300,7 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
 #[ignore = "nightly: minutes"]
 async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots").await?;
-    let before = Before::prepare(&clients[0], seed).await?;
+    let before = Before::prepare(&cluster, seed).await?;
     let load =
         Load::begin(&clients, &LoadOptions { collection: COLLECTION.to_owned(), seed, clients: 4, pictures: None });
     let reader = Reader::begin(&clients[1], seed, before.still.clone());
@@ -321,7 +322,7 @@ async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
 #[ignore = "minutes; see the file's head"]
 async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots_and_nodes").await?;
-    let before = Before::prepare(&clients[0], seed).await?;
+    let before = Before::prepare(&cluster, seed).await?;
     let load =
         Load::begin(&clients, &LoadOptions { collection: COLLECTION.to_owned(), seed, clients: 4, pictures: None });
     cluster.add_node()?;
