@@ -27,6 +27,11 @@ fn broken(what: &str, options: ClusterOptions) -> Result<ClusterOptions> {
     let build = ["build", "--workspace", "--features", "omma-shard/broken", "--bin", "omma-shard-broken"];
     let mut command = Command::new(cargo);
     command.args(build).args(build_flags()?).current_dir(repository());
+    // Cargo has set these for this test. ring's build script watches them, and would have half of the crates compiled again.
+    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CARGO_PKG_") || name == "CARGO_MANIFEST_DIR")
+    {
+        command.env_remove(name);
+    }
     let status = command.status().context("cannot run cargo")?;
     ensure!(status.success(), "the broken node does not build");
     Ok(ClusterOptions {
