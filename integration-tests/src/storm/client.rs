@@ -61,6 +61,19 @@ pub(super) async fn work(number: usize, coordinators: Vec<Client>, seen: Arc<Rec
     }
 }
 
+/// Reads the image of each acknowledged write through one coordinator, until the end of the storm. The other clients would notice
+/// few stale reads: when a leader is cut off, they soon all wait for their writes.
+pub(super) async fn read_after_writes(number: usize, coordinator: Client, seen: Arc<Records>) {
+    let (rng, mut written) = (generator(seen.seed, 1 + number as u64), seen.last_acknowledged.subscribe());
+    let mut client = Worker { number, coordinators: vec![coordinator], rng, values: 0, seen };
+    while !client.seen.stopped() {
+        if tokio::time::timeout(Duration::from_millis(PAUSE), written.changed()).await.is_ok() {
+            let id = written.borrow_and_update().clone();
+            client.get(&id).await;
+        }
+    }
+}
+
 fn effect(effect: PutEffect) -> Option<Effect> {
     match effect {
         PutEffect::Created => Some(Effect::Created),
@@ -202,6 +215,7 @@ impl Worker {
         };
         self.record(id, what, start, Outcome::Done { end: self.seen.history.now(), answer });
         self.seen.acknowledged.fetch_add(1, Ordering::Relaxed);
+        self.seen.last_acknowledged.send_replace(id.to_owned());
         if self.rng.random_bool(REPEAT) {
             let pause = self.rng.random_range(0..400);
             tokio::time::sleep(Duration::from_millis(pause)).await;

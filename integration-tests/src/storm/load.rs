@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{Consistency, Query, SearchRequest, SearchResponse, SessionToken};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -28,7 +29,7 @@ pub struct LoadOptions {
     pub collection: String,
     /// Seed of the operations and embeddings.
     pub seed: u64,
-    /// Number of clients, without those that search at level ANY.
+    /// Number of clients, without those that only read or search.
     pub clients: usize,
     /// Collection in the encoder's vector space, for searches by picture.
     pub pictures: Option<String>,
@@ -63,6 +64,8 @@ pub struct Records {
     pub(super) collection: String,
     pub(super) stop: AtomicBool,
     pub(super) acknowledged: AtomicU64,
+    /// The image of the latest acknowledged write.
+    pub(super) last_acknowledged: watch::Sender<String>,
     pub(super) repeats: AtomicU64,
     pub(super) sessions: AtomicU64,
     any: AtomicU64,
@@ -82,6 +85,7 @@ impl Records {
             collection: options.collection.clone(),
             stop: AtomicBool::new(false),
             acknowledged: AtomicU64::new(0),
+            last_acknowledged: watch::Sender::default(),
             repeats: AtomicU64::new(0),
             sessions: AtomicU64::new(0),
             any: AtomicU64::new(0),
@@ -144,6 +148,9 @@ impl Load {
         let mut clients = JoinSet::new();
         for number in 0..options.clients {
             clients.spawn(client::work(number, coordinators.to_vec(), seen.clone()));
+        }
+        for (number, coordinator) in (options.clients..).zip(coordinators) {
+            clients.spawn(client::read_after_writes(number, coordinator.clone(), seen.clone()));
         }
         clients.spawn(search_any(coordinators.to_vec(), seen.clone()));
         if let Some(pictures) = &options.pictures {
