@@ -102,35 +102,30 @@ impl Recall {
     /// Codes miss about 5 of 1,000 neighbours, others on each replica. With fewer queries, chance alone could look like a loss.
     const QUERIES: u64 = 400;
 
-    /// Stores the images, and waits until the graphs have them. Before that, searches scan exact embeddings and miss nothing.
+    /// Stores the images.
     ///
     /// # Errors
     /// If the images cannot be stored.
-    pub async fn prepare(cluster: &Cluster, collection: &str, seed: u64) -> Result<Self> {
-        let client = cluster.client_of(0)?;
+    pub async fn prepare(client: &Client, collection: &str, seed: u64) -> Result<Self> {
         let vector = |i: usize| unit_vector(&mut generator(seed, BASE + i as u64), values::DIMENSION);
         let base: Vec<Vec<f32>> = (0..Self::IMAGES).map(vector).collect();
         let images: Vec<_> = base.iter().enumerate().map(|(i, v)| vector_image(&name(i), v.clone())).collect();
         for batch in images.chunks(250) {
             client.store(collection, batch.to_vec(), PATIENCE).await?;
         }
-        let indexed = async |_: &Cluster, status: GetClusterStatusResponse| {
-            let waiting: u64 = status.groups.iter().flat_map(|group| &group.replicas).map(|r| r.unindexed_count).sum();
-            ensure!(waiting == 0, "{waiting} images wait for a graph");
-            Ok(())
-        };
-        cluster.wait_until("indexed", PATIENCE, indexed).await?;
-        Ok(Self { client, collection: collection.to_owned(), seed, base })
+        Ok(Self { client: client.clone(), collection: collection.to_owned(), seed, base })
     }
 
     /// Recall@10 of all queries, compared with an exact search over these images and the `others`, which also exist.
+    /// First waits until the graphs have all images, because searches scan the others and miss none of them.
     ///
     /// # Errors
-    /// If a search fails.
-    pub async fn measure<'o>(&self, others: impl IntoIterator<Item = (&'o String, &'o u64)>) -> Result<f64> {
+    /// If a search fails, or the graphs stay behind.
+    pub async fn measure(&self, cluster: &Cluster, others: &BTreeMap<String, u64>) -> Result<f64> {
+        cluster.wait_until("indexed", PATIENCE, async |_: &Cluster, status| all_indexed(&status)).await?;
         let mut all: Vec<(String, Vec<f32>)> =
             self.base.iter().enumerate().map(|(i, vector)| (name(i), vector.clone())).collect();
-        all.extend(others.into_iter().map(|(id, value)| (id.clone(), values::vector(self.seed, *value))));
+        all.extend(others.iter().map(|(id, value)| (id.clone(), values::vector(self.seed, *value))));
         let all = &all;
         let found = futures::stream::iter(0..Self::QUERIES)
             .map(|query| async move {
@@ -158,6 +153,12 @@ impl Recall {
         let hits = answer.await.context("for recall")?.into_inner().hits;
         Ok(hits.into_iter().map(|hit| hit.id).collect())
     }
+}
+
+fn all_indexed(status: &GetClusterStatusResponse) -> Result<()> {
+    let waiting: u64 = status.groups.iter().flat_map(|group| &group.replicas).map(|r| r.unindexed_count).sum();
+    ensure!(waiting == 0, "{waiting} images wait for a graph");
+    Ok(())
 }
 
 fn name(i: usize) -> String {

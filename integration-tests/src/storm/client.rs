@@ -61,7 +61,7 @@ pub(super) async fn work(number: usize, coordinators: Vec<Client>, seen: Arc<Rec
     }
 }
 
-/// Reads the image of each acknowledged write through one coordinator, until the end of the storm. The other clients would notice
+/// Keeps reading the image of the latest acknowledged write through one coordinator, until the end of the storm. The other clients would notice
 /// few stale reads: when a leader is cut off, they soon all wait for their writes.
 pub(super) async fn read_after_writes(number: usize, coordinator: Client, seen: Arc<Records>) {
     let (rng, mut written) = (generator(seen.seed, 1 + number as u64), seen.last_acknowledged.subscribe());

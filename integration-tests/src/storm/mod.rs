@@ -13,6 +13,7 @@ pub mod load;
 pub mod schedule;
 pub mod values;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -86,8 +87,8 @@ pub async fn run(cluster: ClusterOptions, storm: &StormOptions) -> Result<Report
 async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Event]) -> Result<Report> {
     let clients = (0..cluster.coordinators()).map(|i| cluster.client_of(i)).collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
-    let recall = Recall::prepare(cluster, COLLECTION, storm.seed).await?;
-    let before = recall.measure(std::iter::empty()).await?;
+    let recall = Recall::prepare(&clients[0], COLLECTION, storm.seed).await?;
+    let before = recall.measure(cluster, &BTreeMap::new()).await?;
 
     clients[0].create(PICTURES, None).await?;
     let pictures = Some(PICTURES.to_owned());
@@ -112,7 +113,7 @@ async fn storm_and_check(cluster: &Cluster, storm: &StormOptions, events: &[Even
         bail!("{counted} images in the cluster, but reads find {expected}");
     }
     after_storm::any_replica_agrees(&clients[0], COLLECTION, &seen, &present).await?;
-    let after_storm = recall.measure(&present).await?;
+    let after_storm = recall.measure(cluster, &present).await?;
     if after_storm < before - RECALL_LOSS {
         bail!("recall@10 was {before:.4} before and is {after_storm:.4}");
     }

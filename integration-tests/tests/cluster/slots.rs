@@ -6,7 +6,7 @@
 //! cargo test --workspace --test cluster slots -- --ignored --nocapture
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -230,8 +230,8 @@ struct Before {
 impl Before {
     async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
         let client = &cluster.client_of(0)?;
-        let recall = Recall::prepare(cluster, COLLECTION, seed).await?;
-        let measured = recall.measure(std::iter::empty()).await?;
+        let recall = Recall::prepare(client, COLLECTION, seed).await?;
+        let measured = recall.measure(cluster, &BTreeMap::new()).await?;
         let still: Vec<_> = (0..300u64).map(|i| (format!("still-{i}"), (1 << 41) + i)).collect();
         for images in still.chunks(100) {
             let images = images.iter().map(|(id, value)| values::image(seed, id, *value)).collect();
@@ -259,7 +259,7 @@ impl Before {
         let mut others = present;
         others.extend(self.still.iter().cloned());
         others.extend(self.repeats.left.iter().cloned());
-        let measured = self.recall.measure(&others).await?;
+        let measured = self.recall.measure(cluster, &others).await?;
         ensure!(measured >= self.measured - RECALL_LOSS, "recall@10 was {:.4} and is {measured:.4}", self.measured);
         note!("{:?}, {:?}", seen.history.tally(), seen.counts());
         Ok(())

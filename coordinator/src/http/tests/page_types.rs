@@ -1,4 +1,4 @@
-//! The types of the page's scripts are written by hand. A field that the API renames must not stay in them.
+//! The types of the page's scripts are written by hand. They must have no field whose name the API no longer has.
 
 use std::collections::BTreeSet;
 
