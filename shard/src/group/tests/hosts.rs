@@ -144,12 +144,14 @@ async fn groups_share_connections_and_log_but_not_entries() {
     let mut writers = JoinSet::new();
     for (group, replicas) in replicas.clone() {
         writers.spawn(async move {
+            let mut index = 0;
             for n in 0..20 {
                 let begun = Instant::now();
                 // Until one replica of the group accepts it.
                 'tries: loop {
                     for (replica, _) in &replicas {
-                        if replica.propose(format!("{group}/{n}").into(), soon()).await.is_ok() {
+                        if let Ok(proposed) = replica.propose(format!("{group}/{n}").into(), soon()).await {
+                            index = proposed.index;
                             break 'tries;
                         }
                     }
@@ -157,13 +159,13 @@ async fn groups_share_connections_and_log_but_not_entries() {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
             }
+            // A replica's status may still be behind it.
+            (group, index)
         });
     }
-    writers.join_all().await;
-    for (group, replicas) in &replicas {
+    for (group, index) in writers.join_all().await {
         let expected: BTreeSet<_> = (0..20).map(|n| Bytes::from(format!("{group}/{n}"))).collect();
-        let index = replicas.iter().map(|(r, _)| r.status().applied).max().unwrap();
-        for (replica, state) in replicas {
+        for (replica, state) in &replicas[&group] {
             replica.read_barrier(Barrier::AtLeast(index), soon()).await.unwrap();
             assert_eq!(state.commands().into_iter().collect::<BTreeSet<_>>(), expected);
         }
