@@ -31,7 +31,6 @@ pub mod placement;
 pub mod ports;
 pub mod power;
 pub mod process;
-pub mod python;
 pub mod refusal;
 pub mod replicas;
 pub mod runtime;

@@ -5,21 +5,28 @@
 //! cargo test --release --workspace --test nightly quality -- --ignored --nocapture
 //! ```
 
-use anyhow::Result;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{repository, shared_data};
 use omma_integration_tests::note;
-use omma_integration_tests::python::{prepare, run_script};
+
+/// Runs `quality.py` with its arguments, in the environment of the Python client's tests.
+const SCRIPT: &str = r#"source .ci/tools
+bin=$(python_environment client/python/requirements/{newest,bare}.txt)
+PYTHONPATH=client/python "$bin/python" integration-tests/python/quality.py "$@""#;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "encodes 2,100 photos: minutes; see the file's head"]
 async fn as_good_as_brute_force() -> Result<()> {
     let Some(labels) = shared_data("labels.csv") else { return Ok(()) };
-    let data = labels.with_file_name("");
-    let python = tokio::task::spawn_blocking(prepare).await??;
     let cluster = Cluster::start(ClusterOptions::named("quality")).await?;
-    let script = repository().join("integration-tests/python/quality.py");
-    let arguments = [cluster.address()?.to_owned(), data.display().to_string()];
-    note!("{}", tokio::task::spawn_blocking(move || run_script(&python, &script, &arguments)).await??);
+    let mut command = Command::new("bash");
+    command.args(["-ec", SCRIPT, "quality", cluster.address()?]).arg(labels.with_file_name(""));
+    let output = tokio::task::spawn_blocking(move || command.current_dir(repository()).output()).await??;
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    ensure!(output.status.success() && said.contains("all checks passed"), "{}: {said}", output.status);
+    note!("{said}");
     Ok(())
 }
