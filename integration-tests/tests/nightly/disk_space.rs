@@ -13,6 +13,9 @@ use omma_integration_tests::vectors::{generator, seed, unit_vector};
 const IMAGES: usize = 20_000;
 const DIMENSION: usize = 512;
 const BATCH: usize = 200;
+/// Bytes that an emptied collection may keep: a fifteenth of its embeddings alone. Its first measurement is no yardstick for
+/// that, because a varying share of the records is then only in the journal.
+const MOST_LEFT: u64 = (IMAGES * DIMENSION * size_of::<f32>() / 15) as u64;
 /// Time from the last write to the measurement.
 const REST: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -37,7 +40,7 @@ async fn overwritten_and_deleted_images_free_their_space() -> Result<()> {
     let emptied = after_rest("all deleted", data).await?;
     ensure!(overwritten.folder <= 2 * once.folder, "{once:?} and {overwritten:?}");
     ensure!(overwritten.collection <= 2 * once.collection, "{once:?} and {overwritten:?}");
-    ensure!(emptied.collection < once.collection / 20, "{once:?} and {emptied:?}");
+    ensure!(emptied.collection < MOST_LEFT, "{emptied:?}");
     Ok(())
 }
 
