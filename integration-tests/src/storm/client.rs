@@ -61,8 +61,8 @@ pub(super) async fn work(number: usize, coordinators: Vec<Client>, seen: Arc<Rec
     }
 }
 
-/// Keeps reading the image of the latest acknowledged write through one coordinator, until the end of the storm. The other clients would notice
-/// few stale reads: when a leader is cut off, they soon all wait for their writes.
+/// Keeps reading the image of the latest acknowledged write through one coordinator, until the end of the storm.
+/// The other clients would notice few stale reads: when a leader is cut off, they soon all wait for their writes.
 pub(super) async fn read_after_writes(number: usize, coordinator: Client, seen: Arc<Records>) {
     let (rng, mut written) = (generator(seen.seed, 1 + number as u64), seen.last_acknowledged.subscribe());
     let mut client = Worker { number, coordinators: vec![coordinator], rng, values: 0, seen };
