@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 
 use omma_proto::internal::v1::StoredOutcome;
 
-use crate::broken;
 use crate::format::{damaged, message_with_checksum, open, open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::persist::keys;
@@ -37,8 +36,7 @@ pub(super) fn of_request(
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
-    let value = table.get(keys::request(scope, request_id))?.filter(|_| !broken::forgets_answer(request_id));
-    let Some(value) = value else { return Ok(Vec::new()) };
+    let Some(value) = table.get(keys::request(scope, request_id))? else { return Ok(Vec::new()) };
     let numbers = open("request", &value)?.as_chunks().0.iter().map(|bytes| u128::from_be_bytes(*bytes));
     let remembered = numbers.map(|n| ((n >> 64) as u64, n as u32)).filter(|(index, _)| *index > forgotten);
     let read = |(index, position)| match table.get(keys::outcome(index, position))? {

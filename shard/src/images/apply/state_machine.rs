@@ -223,6 +223,8 @@ impl<'a> PendingChanges<'a> {
         request_id: &str,
     ) -> Result<Vec<StoredOutcome>, StateError> {
         match self.outcomes.get(&(scope, request_id.to_owned())) {
+            // Also within a batch: otherwise replicas would differ, and a storm would notice that instead.
+            _ if crate::broken::forgets_answer(request_id) => Ok(Vec::new()),
             Some(changed) => Ok(changed.iter().filter(|outcome| outcome.index > self.forgotten).cloned().collect()),
             None => outcomes::of_request(&self.data.table, self.forgotten, scope, request_id),
         }
