@@ -294,7 +294,7 @@ async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
     let (here, there) = ("s3://backups/x", "s3://missing/x");
     let nobody = format!("http://127.0.0.1:{}", free_port()?);
     let cases: [Case<'_>; 9] = [
-        (here, &store, &[], 1, "s3://backups/x/manifest.json: the backup was not finished"),
+        (here, &store, &[], 1, "s3://backups/x/manifest.json: the place is wrong, or the backup was not finished"),
         (there, &store, &[], 1, "there is no bucket \"missing\" at http://127.0.0.1:"),
         (here, &store, &[("AWS_SECRET_ACCESS_KEY", "other")], 1, "(SignatureDoesNotMatch): check AWS_ACCESS_KEY_ID"),
         (here, &store, &[("AWS_ACCESS_KEY_ID", "other")], 1, "(NotSignedUp): check AWS_ACCESS_KEY_ID"),
