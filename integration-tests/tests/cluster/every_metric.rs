@@ -1,7 +1,6 @@
 //! Checks that every documented metric becomes greater than zero when the event that it measures happens.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -179,8 +178,15 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
     cluster.wait_converged(PATIENCE).await.map(drop)
 }
 
-fn change_digests(data: &Path) -> Result<()> {
-    damage::change_digests(&Store::open(&data.join("state"), 16 << 20)?, 1)
+/// Gives a follower other digests, and waits until it is rebuilt. If it notices them before its leader does, the leader counts
+/// nothing, so this may have to be repeated.
+async fn lead_astray(cluster: &Cluster) -> Result<()> {
+    let leader = leader(cluster).await?;
+    let follower = (0..cluster.nodes()).find(|&n| n != leader).context("no other node")?;
+    cluster.shard_process(follower)?.terminate(PATIENCE)?;
+    damage::change_digests(&Store::open(&cluster.data_folder(follower)?.join("state"), 16 << 20)?, 1)?;
+    cluster.restart(follower)?;
+    cluster.wait_converged(PATIENCE).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -195,14 +201,8 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     cluster.wait_converged(PATIENCE).await?;
     lose_a_leader(&cluster, &client, &watcher, &mut rng).await?;
 
-    let leader = leader(&cluster).await?;
-    let follower = (0..cluster.nodes()).find(|&n| n != leader).context("no other node")?;
-    cluster.shard_process(follower)?.terminate(PATIENCE)?;
-    change_digests(cluster.data_folder(follower)?)?;
-    cluster.restart(follower)?;
     let differs = ["omma_digest_mismatches_total", "omma_replica_diverged", "omma_replicas_rebuilt_total"];
-    watcher.until_seen("a replica that went astray", &differs, async || Ok(())).await?;
-    cluster.wait_converged(PATIENCE).await?;
+    watcher.until_seen("a replica that went astray", &differs, async || lead_astray(&cluster).await).await?;
 
     std::fs::write(cluster.secured()?.file("keys"), "no keys")?;
     watcher.until_seen("keys that are none", &["omma_config_reload_failed_since_seconds"], async || Ok(())).await?;
