@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use omma_client::proto::{Collection, Job, JobKind, JobState, VectorState};
+use omma_client::proto::{Collection, FieldState, Job, JobKind, JobState};
 use omma_client::{ClientError, Omma, SearchOptions, query};
-use omma_common::regions::regions_of;
+use omma_common::schema::{FieldView, Schema};
 use omma_common::shutdown::Shutdown;
 use tokio::time::{Instant, sleep};
 
@@ -63,17 +63,17 @@ async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, Client
     }
 }
 
-/// Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its vector.
+/// Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
-    collection.vectors.iter().find(|vector| vector.name == job.vector).is_none_or(|vector| {
-        let lacking = collection.image_count().saturating_sub(vector.image_count());
-        lacking == job.skipped_count && (lacking > 0 || vector.state() == VectorState::Ready)
+    collection.fields.iter().find(|field| field.name == job.field).is_none_or(|field| {
+        let lacking = collection.image_count().saturating_sub(field.image_count());
+        lacking == job.skipped_count && (lacking > 0 || field.state() == FieldState::Ready)
     })
 }
 
 /// Why a job makes no progress.
 fn obstacle(job: &Job) -> Option<String> {
-    let Job { job_id, problem, .. } = job;
+    let Job { job_id, last_error: problem, .. } = job;
     match job.state() {
         JobState::Paused => Some(format!("Job {job_id} is paused: `omma jobs resume {job_id}` resumes it.")),
         _ => (!problem.is_empty()).then(|| format!("Job {job_id} has a problem, and tries again: {problem}")),
@@ -112,10 +112,10 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
     let done = count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
         (JobState::Cancelled, _) => Err(CliError::Failed(format!("job {} was cancelled after {done}", job.job_id))),
-        (_, JobKind::FillVector) => {
+        (_, JobKind::Backfill) => {
             // Only an answer tells which model takes words. There is none if no model does, or if the key may not search.
             let answer = omma.search(&job.collection, query::text("dog", 1), &SearchOptions::default()).await;
-            let for_words = answer.ok().and_then(|answer| answer.vectors.into_iter().next());
+            let for_words = answer.ok().and_then(|answer| answer.fields.into_iter().next());
             Ok(filled(job, &omma.get_collection(&job.collection).await?, for_words))
         }
         (_, JobKind::FindDuplicates) => Ok(match job.skipped_count {
@@ -129,43 +129,42 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
     }
 }
 
-/// `for_words`: the vector that answers searches by words.
+/// `for_words`: the field that answers searches by words.
 fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> String {
-    let (name, model, default) = (&collection.name, &job.vector, &collection.default_vector);
-    let Some(vector) = collection.vectors.iter().find(|vector| vector.name == *model) else {
+    let (name, model, default) = (&collection.name, &job.field, &collection.default_field);
+    let schema = Schema::from(collection);
+    let Some(field) = schema.named(model) else {
         return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);
     };
     let all = count(collection.image_count(), "image", "images");
-    let mut lines = vec![match collection.image_count().saturating_sub(vector.image_count()) {
-        0 => format!("{model} has seen every image in {name} ({}).", thousands(vector.image_count())),
-        _ => format!("{model} has seen {} of {all} in {name}.", thousands(vector.image_count())),
+    let mut lines = vec![match collection.image_count().saturating_sub(field.image_count()) {
+        0 => format!("{model} has seen every image in {name} ({}).", thousands(field.image_count())),
+        _ => format!("{model} has seen {} of {all} in {name}.", thousands(field.image_count())),
     }];
     if job.skipped_count > 0 {
         let skipped = count(job.skipped_count, "image has", "images have");
         lines.push(format!("{skipped} no thumbnail. The next `omma index` sends just those pictures again."));
     }
-    if vector.background && job.state() == JobState::Waiting {
+    if field.background && job.state() == JobState::Waiting {
         lines.push(format!("Job {} follows new pictures in the background.", job.job_id));
     }
     let others: Vec<_> =
-        collection.vectors.iter().filter(|v| v.name != *model && !v.model.is_empty() && !v.regions).collect();
-    if default == model
-        && regions_of(vector, &collection.vectors).is_none()
-        && collection.vectors.iter().any(|v| v.regions)
-    {
+        schema.added().filter(|other| other.name != *model && other.is_vector() && other.has_model()).collect();
+    if default == model && field.base().regions_field().is_none() && schema.added().any(FieldView::is_regions) {
         lines.push(format!("It has no regions yet: `omma collection update {name} --regions on` adds them."));
     }
     lines.push(match others.as_slice() {
-        _ if vector.regions => "Searches by a picture now also find things inside the images, and say where.".to_owned(),
-        _ if default != model && vector.state() == VectorState::Filling => format!(
+        _ if field.is_scalar() => format!("Filters and orders know it now by the name {model}."),
+        _ if field.is_regions() => "Searches by a picture now also find things inside the images, and say where.".to_owned(),
+        _ if default != model && field.state() == FieldState::Backfilling => format!(
             "Until then, {default} stays the default; `omma collection update {name} --default-model {model}` switches now."
         ),
         _ if default != model => format!("The default is {default}; `omma search --model {model}` uses this one."),
         _ if let Some(other) = for_words.filter(|other| other != model) => {
             format!("It is the default now, but takes no words: those still go to {other}.")
         }
-        _ if vector.projection.is_some() => "It is the default now.".into(),
-        [old] if !vector.background => format!(
+        _ if field.projection.is_some() => "It is the default now.".into(),
+        [old] if !field.background => format!(
             "It is the default now. `omma collection drop-model {name} {}` frees the space of the other model.",
             old.name
         ),
@@ -176,7 +175,7 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::NamedVector;
+    use omma_client::proto::Field;
 
     use super::*;
 
@@ -190,13 +189,13 @@ mod tests {
 
     #[test]
     fn a_waiting_job_that_has_not_seen_the_latest_writes_is_waited_for() {
-        let is_up_to_date = |seen, skipped_count, state: VectorState| {
-            let vector = NamedVector { image_count: Some(seen), state: state.into(), ..NamedVector::default() };
-            let collection = Collection { image_count: Some(10), vectors: vec![vector], ..Collection::default() };
+        let is_up_to_date = |seen, skipped_count, state: FieldState| {
+            let field = Field { image_count: Some(seen), state: state.into(), ..Field::default() };
+            let collection = Collection { image_count: Some(10), fields: vec![field], ..Collection::default() };
             is_up_to_date(&Job { skipped_count, ..Job::default() }, &collection)
         };
-        assert!(is_up_to_date(7, 3, VectorState::Filling) && is_up_to_date(10, 0, VectorState::Ready));
-        assert!(!is_up_to_date(10, 3, VectorState::Filling) && !is_up_to_date(10, 0, VectorState::Filling));
-        assert!(!is_up_to_date(9, 0, VectorState::Ready));
+        assert!(is_up_to_date(7, 3, FieldState::Backfilling) && is_up_to_date(10, 0, FieldState::Ready));
+        assert!(!is_up_to_date(10, 3, FieldState::Backfilling) && !is_up_to_date(10, 0, FieldState::Backfilling));
+        assert!(!is_up_to_date(9, 0, FieldState::Ready));
     }
 }

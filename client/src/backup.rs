@@ -1,8 +1,8 @@
 //! Backups: reads a consistent snapshot of each shard group, and restores it.
 
 use omma_proto::v1::{
-    BackupImage, BeginBackupRequest, BeginBackupResponse, Collection, ReadBackupRequest, ReadBackupResponse,
-    RestoreImagesRequest,
+    BackupImage, BackupMetadata, BeginBackupRequest, BeginBackupResponse, Collection, ReadBackupRequest,
+    ReadBackupResponse, RestoreCollectionRequest, RestoreImagesRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -27,6 +27,21 @@ impl Omma {
         let request = ReadBackupRequest { collection, backup_token, page_token: page_token.to_owned() };
         let send = |request| async move { self.backups().read_backup(request).await };
         self.call("ReadBackup", request, send).await
+    }
+
+    /// Creates a collection with the settings, fields and subscriptions of a backup, or completes one that has these settings and
+    /// fields. Its projections need their weights: see [`Omma::get_projection`].
+    pub async fn restore_collection(&self, name: &str, metadata: BackupMetadata) -> Result<Collection, ClientError> {
+        let request = RestoreCollectionRequest {
+            collection: name.to_owned(),
+            metadata: Some(metadata),
+            request_id: new_request_id(),
+        };
+        let send = |request| async move { self.backups().restore_collection(request).await };
+        self.call("RestoreCollection", request, send)
+            .await?
+            .collection
+            .ok_or_else(|| ClientError::malformed("collection"))
     }
 
     /// Restores up to 256 images exactly as they were. They replace other images with the same ids. Fails if the

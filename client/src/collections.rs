@@ -1,8 +1,8 @@
 //! Collections.
 
 use omma_proto::v1::{
-    Collection, CreateCollectionRequest, DeleteCollectionRequest, GetCollectionRequest, ListCollectionsRequest,
-    NewVector, Quantization, UpdateCollectionRequest, VectorSpace,
+    Collection, CreateCollectionRequest, DeleteCollectionRequest, Field, GetCollectionRequest, ListCollectionsRequest,
+    Quantization, UpdateCollectionRequest, VectorSpace,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -14,17 +14,17 @@ const PAGE: i32 = 1000;
 /// Settings of a new collection.
 #[derive(Debug, Clone, Default)]
 pub struct CollectionOptions {
-    /// Short for one entry of `vectors` with this vector space.
+    /// Short for one entry of `fields` with this vector space.
     pub vector_space: Option<VectorSpace>,
-    /// Up to 8 named vectors; the first is the default. Without these and without `vector_space`: one vector of the
+    /// Up to 16 fields; the first vector is the default. Without one, and without `vector_space`, the collection gets one of the
     /// cluster's default model.
-    pub vectors: Vec<NewVector>,
+    pub fields: Vec<Field>,
     /// Precision of the vectors in HNSW graphs. Unspecified: the shard nodes' setting.
     pub quantization: Quantization,
     /// Store no thumbnails of pictures.
     pub without_thumbnails: bool,
     /// Keep where pictures were taken.
-    pub keep_places: bool,
+    pub keep_gps: bool,
     /// URL of the original pictures, with `{id}` for an image's id; may be empty.
     pub picture_url: String,
     /// Attribute with the time at which an image expires; may be empty. See `Collection.expiry_attribute`.
@@ -38,10 +38,10 @@ pub struct CollectionChanges {
     pub expiry_attribute: Option<String>,
     /// See [`CollectionOptions::picture_url`].
     pub picture_url: Option<String>,
-    /// Turns [`CollectionOptions::keep_places`] on, for good.
-    pub keep_places: bool,
-    /// Name of the vector that searches use unless they name others.
-    pub default_vector: Option<String>,
+    /// Turns [`CollectionOptions::keep_gps`] on, for good.
+    pub keep_gps: bool,
+    /// Name of the field that searches use unless they name others.
+    pub default_field: Option<String>,
 }
 
 impl Omma {
@@ -61,13 +61,13 @@ impl Omma {
         options: CollectionOptions,
     ) -> Result<Collection, ClientError> {
         let request = CreateCollectionRequest {
-            name: name.to_owned(),
+            collection: name.to_owned(),
             vector_space: options.vector_space,
-            vectors: options.vectors,
+            fields: options.fields,
             request_id: new_request_id(),
             quantization: options.quantization.into(),
             without_thumbnails: options.without_thumbnails,
-            keep_places: options.keep_places,
+            keep_gps: options.keep_gps,
             picture_url: options.picture_url,
             expiry_attribute: options.expiry_attribute,
         };
@@ -78,7 +78,7 @@ impl Omma {
 
     /// A collection, with its number of images.
     pub async fn get_collection(&self, name: &str) -> Result<Collection, ClientError> {
-        let request = GetCollectionRequest { name: name.to_owned() };
+        let request = GetCollectionRequest { collection: name.to_owned() };
         let send = |request| async move { self.collections().get_collection(request).await };
         let response = self.call("GetCollection", request, send).await?;
         response.collection.ok_or_else(|| ClientError::malformed("collection"))
@@ -101,13 +101,13 @@ impl Omma {
 
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
-        let CollectionChanges { expiry_attribute, picture_url, keep_places, default_vector } = changes;
+        let CollectionChanges { expiry_attribute, picture_url, keep_gps, default_field } = changes;
         let request = UpdateCollectionRequest {
-            name: name.to_owned(),
+            collection: name.to_owned(),
             expiry_attribute,
             picture_url,
-            keep_places,
-            default_vector,
+            keep_gps,
+            default_field,
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collections().update_collection(request).await };
@@ -117,7 +117,7 @@ impl Omma {
 
     /// Deletes a collection and all its images.
     pub async fn delete_collection(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteCollectionRequest { name: name.to_owned(), request_id: new_request_id() };
+        let request = DeleteCollectionRequest { collection: name.to_owned(), request_id: new_request_id() };
         let send = |request| async move { self.collections().delete_collection(request).await };
         self.call("DeleteCollection", request, send).await.map(drop)
     }

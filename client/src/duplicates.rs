@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use omma_proto::v1::{
-    CopyKind, DecideDuplicatesRequest, FindDuplicatesRequest, FoundCopy, Job, ListCopiesRequest, ListCopiesResponse,
-    ListDuplicatesRequest, ListDuplicatesResponse, SearchCopiesRequest,
+    CompareCollectionsRequest, CompareCollectionsResponse, DecideDuplicatesRequest, Duplicate, DuplicateKind,
+    FindDuplicatesRequest, Job, ListDuplicatesRequest, ListDuplicatesResponse, SearchDuplicatesRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -22,7 +22,7 @@ impl Omma {
     pub async fn list_duplicates(
         &self,
         collection: &str,
-        kind: CopyKind,
+        kind: DuplicateKind,
         page_token: String,
     ) -> Result<ListDuplicatesResponse, ClientError> {
         let request =
@@ -40,12 +40,12 @@ impl Omma {
     }
 
     /// The stored copies and other shots of an encoded picture, the closest first.
-    pub async fn copies_of_picture(
+    pub async fn duplicates_of_picture(
         &self,
         collection: &str,
         picture: impl Into<Bytes>,
-    ) -> Result<Vec<FoundCopy>, ClientError> {
-        self.search_copies(SearchCopiesRequest {
+    ) -> Result<Vec<Duplicate>, ClientError> {
+        self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
             picture: picture.into(),
             image_id: String::new(),
@@ -54,12 +54,12 @@ impl Omma {
     }
 
     /// The same for a stored image.
-    pub async fn copies_of_image(
+    pub async fn duplicates_of_image(
         &self,
         collection: &str,
         id: impl Into<String>,
-    ) -> Result<Vec<FoundCopy>, ClientError> {
-        self.search_copies(SearchCopiesRequest {
+    ) -> Result<Vec<Duplicate>, ClientError> {
+        self.search_duplicates(SearchDuplicatesRequest {
             collection: collection.to_owned(),
             picture: Bytes::new(),
             image_id: id.into(),
@@ -67,20 +67,25 @@ impl Omma {
         .await
     }
 
-    async fn search_copies(&self, request: SearchCopiesRequest) -> Result<Vec<FoundCopy>, ClientError> {
-        let send = |request| async move { self.duplicates().search_copies(request).await };
-        Ok(self.call("SearchCopies", request, send).await?.copies)
+    async fn search_duplicates(&self, request: SearchDuplicatesRequest) -> Result<Vec<Duplicate>, ClientError> {
+        let send = |request| async move { self.duplicates().search_duplicates(request).await };
+        Ok(self.call("SearchDuplicates", request, send).await?.duplicates)
     }
 
     /// Looks for a page of the images of `collection` in `reference`. The first page has an empty token.
-    pub async fn list_copies(
+    pub async fn compare_collections(
         &self,
         collection: &str,
         reference: &str,
         page_token: String,
-    ) -> Result<ListCopiesResponse, ClientError> {
+    ) -> Result<CompareCollectionsResponse, ClientError> {
         let (collection, reference) = (collection.to_owned(), reference.to_owned());
-        let send = |request| async move { self.duplicates().list_copies(request).await };
-        self.call("ListCopies", ListCopiesRequest { collection, reference, page_size: 0, page_token }, send).await
+        let send = |request| async move { self.duplicates().compare_collections(request).await };
+        self.call(
+            "CompareCollections",
+            CompareCollectionsRequest { collection, reference, page_size: 0, page_token },
+            send,
+        )
+        .await
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{
-    BatchGetImagesRequest, Consistency, DeleteImagesRequest, Embedding, FoundCopy, GetImageRequest, Image, NewImage,
-    PutEffect, PutImagesRequest, PutResult, new_image::Content,
+    BatchGetImagesRequest, Consistency, DeleteImagesRequest, Duplicate, Embedding, GetImageRequest, Image, NewImage,
+    PutEffect, PutImagesRequest, PutResult,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -16,21 +17,22 @@ pub fn image_from_picture(id: impl Into<String>, picture: impl Into<Bytes>) -> N
     NewImage { id: id.into(), content: Some(Content::Picture(picture.into())), ..NewImage::default() }
 }
 
-/// A new image with an embedding that was computed elsewhere, for the collection's first vector.
+/// A new image with an embedding that was computed elsewhere, for the collection's `embedding_field`.
 pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage {
     let content = Some(Content::Embedding(Embedding { values }));
     NewImage { id: id.into(), content, ..NewImage::default() }
 }
 
-/// Gives a new image an embedding of a named vector. Beside a picture, the vector must have no model.
-pub fn with_embedding(mut image: NewImage, vector: impl Into<String>, values: Vec<f32>) -> NewImage {
-    image.embeddings.insert(vector.into(), Embedding { values });
+/// Gives a new image an embedding of a field. Beside a picture, the field must be a supplied one.
+pub fn with_embedding(mut image: NewImage, field: impl Into<String>, values: Vec<f32>) -> NewImage {
+    image.embeddings.insert(field.into(), Embedding { values });
     image
 }
 
-/// A put that gives a stored image an embedding of a named vector without a model, and leaves all else of it as it is.
-pub fn amendment(id: impl Into<String>, vector: impl Into<String>, values: Vec<f32>) -> NewImage {
-    with_embedding(NewImage { id: id.into(), amend: true, ..NewImage::default() }, vector, values)
+/// A put that gives a stored image an embedding of a supplied field, and leaves all else of it as it is.
+pub fn embedding_update(id: impl Into<String>, field: impl Into<String>, values: Vec<f32>) -> NewImage {
+    let field = field.into();
+    with_embedding(NewImage { id: id.into(), update_mask: vec![field.clone()], ..NewImage::default() }, field, values)
 }
 
 /// How images are read. By default linearizable, without embeddings.
@@ -39,9 +41,11 @@ pub struct ReadOptions {
     /// How fresh the answer must be.
     pub consistency: Consistency,
     /// Return each image's embeddings.
-    pub include_embedding: bool,
+    pub include_embeddings: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
+    /// In a batch, return what each image would pass on if it were renamed.
+    pub include_carry_over: bool,
 }
 
 /// The result for one image of a PutImages request.
@@ -51,8 +55,8 @@ pub struct PutOutcome {
     pub id: String,
     /// What happened to the image, or why it was not stored.
     pub result: Result<PutEffect, ClientError>,
-    /// Its copies that were stored already, if the image has asked with `find_copies`.
-    pub copies: Vec<FoundCopy>,
+    /// Its copies that were stored already, if the image has asked with `find_duplicates`.
+    pub duplicates: Vec<Duplicate>,
 }
 
 impl PutOutcome {
@@ -61,7 +65,7 @@ impl PutOutcome {
             Some(error) => Err(error),
             None => Ok(result.effect()),
         };
-        Self { id: result.id, result: outcome, copies: result.copies }
+        Self { id: result.id, result: outcome, duplicates: result.duplicates }
     }
 }
 
@@ -80,7 +84,7 @@ impl Omma {
         let request = GetImageRequest {
             collection: collection.to_owned(),
             id: id.to_owned(),
-            include_embedding: options.include_embedding,
+            include_embeddings: options.include_embeddings,
             include_thumbnail: options.include_thumbnail,
             consistency: options.consistency.into(),
             session_tokens: self.session_tokens(),
@@ -100,7 +104,8 @@ impl Omma {
         let request = BatchGetImagesRequest {
             collection: collection.to_owned(),
             ids,
-            include_embedding: options.include_embedding,
+            include_carry_over: options.include_carry_over,
+            include_embeddings: options.include_embeddings,
             include_thumbnail: options.include_thumbnail,
             consistency: options.consistency.into(),
             session_tokens: self.session_tokens(),

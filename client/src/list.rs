@@ -20,7 +20,7 @@ pub struct ListOptions {
     /// Most images per page, up to 1000; 0 means 100.
     pub page_size: u32,
     /// Return each image's embeddings.
-    pub include_embedding: bool,
+    pub include_embeddings: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
     /// How fresh the answer must be.
@@ -42,7 +42,7 @@ impl Omma {
             order: options.order.clone(),
             page_size: options.page_size.try_into().unwrap_or(i32::MAX),
             page_token: page_token.to_owned(),
-            include_embedding: options.include_embedding,
+            include_embeddings: options.include_embeddings,
             include_thumbnail: options.include_thumbnail,
             consistency: options.consistency.into(),
             session_tokens: self.session_tokens(),

@@ -122,7 +122,7 @@ impl Omma {
         mut progress: impl FnMut(&LoadModelResponse),
     ) -> Result<Model, ClientError> {
         let (omma, begun) = (&self.patient(), Instant::now());
-        let request = LoadModelRequest { name: name.to_owned(), files: files.to_vec() };
+        let request = LoadModelRequest { model: name.to_owned(), files: files.to_vec() };
         while begun.elapsed() < LOAD_TIMEOUT {
             let send = |request| async move { omma.models().load_model(request).await };
             let answer = omma.call("LoadModel", request.clone(), send).await?;
@@ -137,7 +137,7 @@ impl Omma {
 
     /// Deletes a model from the cluster. Fails with the reason `ModelInUse` if a collection uses it.
     pub async fn delete_model(&self, name: &str) -> Result<(), ClientError> {
-        let request = DeleteModelRequest { name: name.to_owned(), request_id: new_request_id() };
+        let request = DeleteModelRequest { model: name.to_owned(), request_id: new_request_id() };
         let send = |request| async move { self.models().delete_model(request).await };
         self.call("DeleteModel", request, send).await.map(drop)
     }

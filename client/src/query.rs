@@ -1,10 +1,9 @@
 //! Creates queries. `k` is the number of hits, 1 to 1000; 0 means 10.
 
 use bytes::Bytes;
-use omma_proto::v1::weighted_target::Target as Part;
-use omma_proto::v1::{
-    BoundingBox, Embedding, Filter, GroupBy, Mixture, Query, WeightedTarget, WeightedVector, query::Target,
-};
+use omma_proto::v1::query::Target;
+use omma_proto::v1::term::Target as Part;
+use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, Term, WeightedField};
 
 /// The lowest relevance of images that really match a query, with every model: a value for `Query::min_relevance`.
 pub const ALIKE: f32 = 0.5;
@@ -34,15 +33,15 @@ pub fn text(words: impl Into<String>, k: u32) -> Query {
 }
 
 /// Combines up to 16 targets, each with its weight. A negative weight avoids what is similar to its target.
-pub fn mixture(parts: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
-    let part = |(target, weight)| WeightedTarget { target: Some(target), weight: Some(weight), r#box: None };
-    let mut parts: Vec<_> = parts.into_iter().map(part).collect();
-    if let [WeightedTarget { weight: Some(1.0), target, .. }] = &mut parts[..]
+pub fn terms(targets: impl IntoIterator<Item = (Part, f32)>, k: u32) -> Query {
+    let term = |(target, weight)| Term { target: Some(target), weight: Some(weight), r#box: None };
+    let mut terms: Vec<_> = targets.into_iter().map(term).collect();
+    if let [Term { weight: Some(1.0), target, .. }] = &mut terms[..]
         && let Some(target) = target.take()
     {
         return of(target.into(), k);
     }
-    of(Target::Mixture(Mixture { parts }), k)
+    Query { terms, k, ..Query::default() }
 }
 
 /// Searches for only a part of the query's picture or stored image.
@@ -60,8 +59,8 @@ pub fn filtered(query: Query, filter: Filter) -> Query {
     Query { filter: Some(filter), ..query }
 }
 
-/// Lets a query compare these named vectors instead of the default one: up to 8, each with a weight from 0.001 to 100.
-pub fn using<N: Into<String>>(query: Query, vectors: impl IntoIterator<Item = (N, f32)>) -> Query {
-    let vector = |(name, weight): (N, f32)| WeightedVector { name: name.into(), weight: Some(weight) };
-    Query { vectors: vectors.into_iter().map(vector).collect(), ..query }
+/// Lets a query compare these fields instead of the default one: up to 8, each with a weight from 0.001 to 100.
+pub fn using<N: Into<String>>(query: Query, fields: impl IntoIterator<Item = (N, f32)>) -> Query {
+    let field = |(name, weight): (N, f32)| WeightedField { name: name.into(), weight: Some(weight) };
+    Query { fields: fields.into_iter().map(field).collect(), ..query }
 }

@@ -37,10 +37,10 @@ async fn images_go_in_and_come_out() {
     let near = omma.search("photos", query::stored("a", 1), &SearchOptions::default()).await.unwrap();
     assert_eq!(near.hits[0].id, "b");
 
-    let options = ReadOptions { include_embedding: true, ..ReadOptions::default() };
+    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
     let image = omma.get_image("photos", "a", &options).await.unwrap();
     assert_eq!(image.content_digest.len(), 32);
-    assert_eq!(image.embedding.unwrap().values.len(), DIMENSION);
+    assert_eq!(image.embeddings["fake"].values.len(), DIMENSION);
     let missing = omma.get_image("photos", "none", &options).await.unwrap_err();
     assert_eq!(missing.reason(), Some(Reason::ImageNotFound));
     let some = omma.batch_get_images("photos", vec!["z".into(), "none".into(), "a".into()], &options).await.unwrap();

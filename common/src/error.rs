@@ -73,13 +73,13 @@ reasons! {
     /// The stored image is not the one that the put's `if_match` or `if_absent` expects.
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
     /// The collection has no vector of this name.
-    VectorNotFound = "VECTOR_NOT_FOUND", NotFound, None;
+    FieldNotFound = "FIELD_NOT_FOUND", NotFound, None;
     /// The collection has another vector of this name, or of this model.
-    VectorExists = "VECTOR_EXISTS", AlreadyExists, None;
+    FieldExists = "FIELD_EXISTS", AlreadyExists, None;
     /// A projection or a subscription needs the vector, or it is the default and no other one can take its place.
-    VectorInUse = "VECTOR_IN_USE", FailedPrecondition, None;
+    FieldInUse = "FIELD_IN_USE", FailedPrecondition, None;
     /// The collection has got another vector or subscription since the write was prepared.
-    VectorsChanged = "VECTORS_CHANGED", Unavailable, Some(20);
+    SchemaChanged = "SCHEMA_CHANGED", Unavailable, Some(20);
     /// The cluster has no model of this name.
     ModelNotFound = "MODEL_NOT_FOUND", NotFound, None;
     /// The cluster has another model of this name.

@@ -1,7 +1,5 @@
-//! What an image's file knows, as attributes beside those of the user, which win.
-//!
-//! A record has both kinds in one map, so that filters, counts, orders, digests and backups need not know the difference. Its
-//! attribute `omma.file` lists the names that are the file's, and `omma.file.NAME` keeps a value that the user has overridden.
+//! What an image's file knows: the attributes of the built-in field `omma.file`. Filters see each one that the caller's
+//! attributes do not have.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +16,11 @@ use crate::limits::MAX_BOXES;
 /// Values by their names.
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
-/// The names in a record begin with this, and no user's may.
-pub const RESERVED: &str = "omma.file";
 /// All that pass [`check`] have fewer bytes together.
 pub const MAX_BYTES: usize = 8 << 10;
-const OVERRIDDEN: &str = "omma.file.";
+/// When the picture was taken.
+pub const TAKEN: &str = "taken";
+const YEAR: &str = "year";
 const BOXES: &str = "boxes";
 const PLACE: &str = "place.";
 
@@ -52,9 +50,9 @@ const KNOWN: [(&str, Type); 18] = [
     ("place.longitude", Type::Float),
     ("rating", Type::Integer),
     ("series", Type::Text),
-    ("taken", Type::Time),
+    (TAKEN, Type::Time),
     ("width", Type::Integer),
-    ("year", Type::Integer),
+    (YEAR, Type::Integer),
 ];
 const MAX_TEXT_BYTES: usize = 256;
 const MAX_BOX_BYTES: usize = 64;
@@ -65,6 +63,11 @@ const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799
 
 fn type_of(name: &str) -> Option<Type> {
     KNOWN.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind)
+}
+
+/// Whether files may have an attribute of this name.
+pub fn is_known(name: &str) -> bool {
+    type_of(name).is_some()
 }
 
 /// Checks name, type and size. An error continues the sentence "the attribute …".
@@ -117,9 +120,9 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     converted.filter(|(name, value)| check(name, value).is_ok()).collect()
 }
 
-/// Leaves out the place, unless the collection keeps places.
-pub fn retain_kept(file: &mut Attributes, keep_places: bool) {
-    file.retain(|name, _| keep_places || !name.starts_with(PLACE));
+/// Leaves out the place, unless the collection keeps it.
+pub fn retain_kept(file: &mut Attributes, keep_gps: bool) {
+    file.retain(|name, _| keep_gps || !name.starts_with(PLACE));
 }
 
 /// The boxes that the sender of a `file` has named.
@@ -140,19 +143,12 @@ pub fn is_time(name: &str) -> bool {
     type_of(name) == Some(Type::Time)
 }
 
-/// Adds the attributes of a `file` to the user's `own`, as a record has them. The year is that of the time that counts.
-pub fn join(own: &mut Attributes, mut file: Attributes) {
-    if file.is_empty() {
-        return;
+/// Gives the attributes of a `file` the year in which its picture was `taken`. An image without a file has none.
+pub fn set_year(file: &mut Attributes, taken: &AttributeValue) {
+    if !file.is_empty() {
+        file.remove(YEAR);
+        file.extend(year(taken).map(|year| (YEAR.to_owned(), integer(year))));
     }
-    if let Some(year) = own.get("taken").or(file.get("taken")).map(year) {
-        file.remove("year");
-        file.extend(year.map(|year| ("year".to_owned(), integer(year))));
-    }
-    let (overridden, used): (Attributes, Attributes) = file.into_iter().partition(|(name, _)| own.contains_key(name));
-    own.insert(RESERVED.to_owned(), strings(used.keys()));
-    own.extend(used);
-    own.extend(overridden.into_iter().map(|(name, value)| (format!("{OVERRIDDEN}{name}"), value)));
 }
 
 fn year(value: &AttributeValue) -> Option<i64> {
@@ -160,27 +156,13 @@ fn year(value: &AttributeValue) -> Option<i64> {
     time.to_string().get(..4)?.parse().ok()
 }
 
-/// Undoes [`join`]: leaves the user's attributes in `all`, and returns the file's.
-pub fn split(all: &mut Attributes) -> Attributes {
-    let Some(Kind::StringListValue(used)) = all.get(RESERVED).and_then(|list| list.kind.as_ref()) else {
-        return Attributes::new();
-    };
-    if used.values.len() > KNOWN.len() || used.values.iter().any(|name| type_of(name).is_none()) {
-        return Attributes::new();
-    }
-    let used = used.values.clone();
-    all.remove(RESERVED);
-    let mut file: Attributes = used.iter().filter_map(|name| all.remove_entry(name)).collect();
-    let overridden = all.extract_if(.., |name, _| name.strip_prefix(OVERRIDDEN).and_then(type_of).is_some());
-    file.extend(overridden.map(|(name, value)| (name[OVERRIDDEN.len()..].to_owned(), value)));
-    file
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::schema::built_in::{ATTRIBUTES, FILE};
+    use crate::schema::values::{self, Values};
 
     fn of(values: Value) -> Attributes {
         from_json(values.as_object().unwrap())
@@ -191,14 +173,19 @@ mod tests {
         let mut file = of(json!({ "taken": "2019-12-31T23:59:59Z", "camera": "X", "width": 4 }));
         let mut own = of(json!({ "taken": 1_700_000_000 }));
         own.insert("camera".to_owned(), integer(7));
-        let mut all = own.clone();
-        join(&mut all, file.clone());
+        let taken = file[TAKEN].clone();
+        set_year(&mut file, &taken);
+        let stored = |own: &Attributes| {
+            let both = [(ATTRIBUTES, own), (FILE, &file)];
+            Values::from(both.map(|(id, some)| (id, values::of_attributes(some.clone(), Default::default()))))
+        };
+        let all = values::filterable(&Default::default(), &stored(&own));
         assert_eq!([&all["camera"], &all["width"], &all["year"]], [&integer(7), &integer(4), &integer(2023)]);
-        file.insert("year".to_owned(), integer(2023));
-        assert_eq!((split(&mut all), &all), (file.clone(), &own));
+        let mut with_own_year = file.clone();
+        with_own_year.insert("year".to_owned(), integer(2023));
+        assert_eq!(values::own_and_file(&stored(&own)), (own, with_own_year));
 
-        let mut all = Attributes::new();
-        join(&mut all, file);
+        let all = values::filterable(&Default::default(), &stored(&Attributes::new()));
         assert_eq!((&all["camera"], &all["year"]), (&string("X"), &integer(2019)));
     }
 

@@ -8,11 +8,8 @@ pub type NodeId = u64;
 /// Id of a Raft group: [`METADATA_GROUP`] or a shard group.
 pub type GroupId = u32;
 
-/// Id of a named vector within its collection, from [`FIRST_VECTOR`]. Never reused.
-pub type VectorId = u32;
-
-/// The vector that a collection was created with. Embeddings that name no vector belong to it.
-pub const FIRST_VECTOR: VectorId = 1;
+/// Id of a field within its collection. Never reused.
+pub type FieldId = u32;
 
 /// The group that owns collections, nodes and the cluster map. Shard groups have ids from 1.
 pub const METADATA_GROUP: GroupId = 0;

@@ -1,6 +1,6 @@
 //! Code that all Omma processes share.
 //!
-//! Pure: [`ids`], [`filter`], [`slot`], [`vector`], [`boxes`], [`regions`], [`topk`], [`session`], [`cache`], [`models`].
+//! Pure: [`ids`], [`schema`], [`plan`], [`filter`], [`slot`], [`vector`], [`embeddings`], [`boxes`], [`topk`], [`session`], [`cache`], [`models`].
 //! With side effects: [`error`],
 //! [`deadline`], [`retry`], [`shutdown`], [`log_limit`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
 //! `server` also adds `serve`, `metrics`, `rpc` and `admin`.
@@ -9,10 +9,12 @@
 
 #[cfg(feature = "server")]
 pub mod admin;
+pub mod attribute_keys;
 pub mod boxes;
 pub mod cache;
 pub mod deadline;
 pub mod duplicates;
+pub mod embeddings;
 pub mod error;
 #[cfg(feature = "server")]
 pub mod fair;
@@ -28,12 +30,11 @@ pub mod metrics;
 pub mod model_files;
 pub mod models;
 pub mod panics;
-pub mod per_value;
-pub mod projection;
-pub mod regions;
+pub mod plan;
 pub mod retry;
 #[cfg(feature = "server")]
 pub mod rpc;
+pub mod schema;
 #[cfg(feature = "server")]
 pub mod serve;
 pub mod session;

@@ -8,12 +8,16 @@ pub const MAX_COLLECTION_NAME_BYTES: usize = 64;
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
 /// Largest dimension of a vector space.
 pub const MAX_DIMENSION: u32 = 8192;
-/// Most named vectors of a collection.
-pub const MAX_VECTORS: usize = 8;
-/// Largest dimension of the source of a projection.
+/// Most fields of a collection, without the built-in ones.
+pub const MAX_FIELDS: usize = 16;
+/// Most of them that have embeddings.
+pub const MAX_VECTOR_FIELDS: usize = 8;
+/// Largest dimension of the input of a projection.
 pub const MAX_PROJECTED_DIMENSION: usize = 2048;
-/// Most projections of a cluster, and most bytes of all their numbers. Each shard node keeps them in memory.
+/// Most projections of a cluster, and most bytes of all their weights. Each shard node keeps them in memory.
 pub const MAX_PROJECTIONS: (usize, u64) = (64, 128 << 20);
+/// Most bytes of the weights of one collection. With its subscriptions, they fit into the message that restores it.
+pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
 /// Most labels of one request.
 pub const MAX_LABELS: usize = 50_000;
 /// Most subscriptions of a collection.
@@ -22,7 +26,7 @@ pub const MAX_SUBSCRIPTIONS: usize = 1000;
 pub const MAX_SUBSCRIPTION_BYTES: usize = 6 << 20;
 /// Most boxes that a caller may send with a picture.
 pub const MAX_BOXES: usize = 16;
-/// Most regions or views of one image in one named vector.
+/// Most regions or views of one image in one field.
 pub const MAX_REGIONS: usize = 24;
 /// Most models of a cluster.
 pub const MAX_MODELS: usize = 32;
@@ -63,6 +67,8 @@ pub const MAX_GROUP_IMAGES: usize = 1000;
 pub const MAX_SEPARATIONS: usize = 256;
 /// Most queries of one batch.
 pub const MAX_QUERIES: usize = 64;
+/// Most terms of one query.
+pub const MAX_TERMS: usize = 16;
 /// Deepest nesting of a filter.
 pub const MAX_FILTER_DEPTH: usize = 8;
 /// Most conditions of a filter, including those that join others.
@@ -85,9 +91,5 @@ pub const DEFAULT_MAX_PICTURE_BYTES: usize = 16 << 20;
 pub const DEFAULT_MAX_PICTURE_PIXELS: u64 = 64_000_000;
 /// Largest gRPC message between any two processes. A PutImages request with pictures fits.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
-/// The feature level from which all nodes of a cluster know regions, and vector spaces of whole pictures.
-pub const REGIONS_FEATURE_LEVEL: u32 = 7;
-/// The same for projections and subscriptions.
-pub const SUBSCRIPTIONS_FEATURE_LEVEL: u32 = 8;
 /// Deadline of a request without its own, in seconds.
 pub const DEFAULT_DEADLINE_SECONDS: u64 = 30;

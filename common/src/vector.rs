@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// Why a vector is not a valid embedding. Its message has no subject: put the name of the vector before it.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidVector(String);
+pub struct InvalidVector(pub(crate) String);
 
 /// Scales `vector` to unit length, in place. `dimension` is that of the collection.
 pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
@@ -45,8 +45,9 @@ pub fn from_bytes(bytes: &[u8]) -> Result<Vec<f32>, InvalidVector> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     proptest! {
         #[test]

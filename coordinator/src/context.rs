@@ -16,6 +16,7 @@ use crate::access::{Access, Admitted, Caller, ClientId, ClientLimits, RefusalCos
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::hedge::HedgeDelay;
+use crate::scatter::vacancies::VacancyCache;
 
 /// The state shared by all requests.
 #[derive(Debug)]
@@ -24,6 +25,7 @@ pub(crate) struct Coordinator {
     pub(crate) search_hedge: HedgeDelay,
     /// Lookups by id take far less time than searches.
     pub(crate) lookup_hedge: HedgeDelay,
+    pub(crate) vacancies: VacancyCache,
     pub(crate) limits: Limits,
     pub(crate) clients: Arc<ClientLimits>,
     pub(crate) shutdown: Shutdown,
@@ -36,6 +38,7 @@ impl Coordinator {
             cluster,
             search_hedge: HedgeDelay::default(),
             lookup_hedge: HedgeDelay::default(),
+            vacancies: VacancyCache::default(),
             limits,
             clients: ClientLimits::new(&limits),
             shutdown,
@@ -111,7 +114,7 @@ impl Context {
         Ok(collection)
     }
 
-    /// Decides whether to repeat a call about `old` that failed with `error`. If `old` was deleted or has other vectors, and
+    /// Decides whether to repeat a call about `old` that failed with `error`. If `old` was deleted or has other fields, and
     /// this coordinator did not know that, returns the collection as it is now. Otherwise returns the error.
     pub(crate) async fn changed_collection(
         &self,
@@ -121,14 +124,14 @@ impl Context {
     ) -> Result<Arc<Collection>, ApiError> {
         let scope = match error.reason {
             Reason::CollectionNotFound => scope,
-            Reason::VectorNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => {
+            Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => {
                 Scope::Pinned(scope.collection(), old.entry.uid)
             }
             _ => return Err(error),
         };
         self.cluster().fresh_map(self.deadline).await?;
         let new = self.collection(scope).await?;
-        if (new.entry.uid, &new.entry.vectors) == (old.entry.uid, &old.entry.vectors) { Err(error) } else { Ok(new) }
+        if (new.entry.uid, &new.entry.fields) == (old.entry.uid, &old.entry.fields) { Err(error) } else { Ok(new) }
     }
 
     /// How long to delay a refusal with this cost.
@@ -167,4 +170,10 @@ pub(crate) fn deadline_of(metadata: &MetadataMap) -> Deadline {
     let deadline = Deadline::of(metadata);
     let margin = (deadline.left() / 20).min(Duration::from_millis(100));
     deadline.within(deadline.left().saturating_sub(margin))
+}
+
+/// Runs a long computation off the async workers.
+pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
+    let failed = |error| ApiError::new(Reason::Internal, format!("a computation has failed: {error}"));
+    tokio::task::spawn_blocking(work).await.map_err(failed)
 }

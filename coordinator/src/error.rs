@@ -49,7 +49,7 @@ impl From<ApiError> for CallError {
             | Reason::GroupUnavailable
             | Reason::NodeUnreachable
             | Reason::ClusterForming
-            | Reason::VectorsChanged
+            | Reason::SchemaChanged
             | Reason::ModelNotReady
             | Reason::ShuttingDown => RetryAction::OtherReplica,
             Reason::OutcomeUnknown => RetryAction::Unknown,

@@ -11,7 +11,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::retry::Backoff;
-use omma_proto::internal::v1::{CountGroupRequest, Group, ListGroupRequest, SearchGroupRequest};
+use omma_proto::internal::v1::{CountGroupRequest, GetStandInsRequest, Group, ListGroupRequest, SearchGroupRequest};
 use tonic::Code;
 
 use crate::cluster_map::leaders::{Leader, Leaders, next_node};
@@ -20,7 +20,6 @@ use crate::context::Context;
 use crate::error::{CallError, RetryAction, group_removed};
 use crate::node_client::{CallKind, NodeClient, NodeRequest};
 use crate::scatter::freshness::Freshness;
-use crate::scatter::merge::Answers;
 use crate::scatter::replica::call_replica;
 use crate::scatter::retry_budget::RetryBudget;
 
@@ -205,7 +204,10 @@ macro_rules! scatter_requests {
     };
 }
 
-scatter_requests!(SearchGroupRequest, ListGroupRequest, CountGroupRequest);
+scatter_requests!(SearchGroupRequest, ListGroupRequest, CountGroupRequest, GetStandInsRequest);
+
+/// The answer of each group, or why there is none.
+pub(crate) type Answers<T> = Vec<(GroupId, Result<T, ApiError>)>;
 
 /// What the calls of one read have in common.
 #[derive(Clone, Copy)]

@@ -147,7 +147,7 @@ async fn each_call_is_logged_once_without_its_content() {
         (ImageServiceClient::new(channel.clone()), SearchServiceClient::new(channel.clone()));
 
     for name in ["here", "there"] {
-        let request = pb::CreateCollectionRequest { name: name.into(), ..Default::default() };
+        let request = pb::CreateCollectionRequest { collection: name.into(), ..Default::default() };
         let request = as_caller(request, Some(&header));
         CollectionServiceClient::new(channel.clone()).create_collection(request).await.unwrap();
     }
@@ -251,7 +251,7 @@ async fn failures_are_bounded(channel: &Channel, header: &str) {
     tokio::time::sleep(Duration::from_millis(1100)).await;
     let begun = Instant::now();
     for _ in 0..RATE {
-        let request = pb::CreateCollectionRequest { name: "here".into(), ..Default::default() };
+        let request = pb::CreateCollectionRequest { collection: "here".into(), ..Default::default() };
         let request = as_caller(request, Some(header));
         CollectionServiceClient::new(channel.clone()).create_collection(request).await.unwrap_err();
     }

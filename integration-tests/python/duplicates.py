@@ -4,7 +4,7 @@ Usage: duplicates.py HOST:PORT DATA_FOLDER [SEED], with client/python on PYTHONP
 The others need `pip install imagededup imagehash timm`. Prints Markdown, and ends with an error if Omma misses a goal.
 
 - recall: the share of the altered copies that are in one group with their original, and not as another shot;
-- precision: the share of such members of groups whose centre stems from the same original.
+- precision: the share of such members of groups whose representative stems from the same original.
 
 The others only tell distances. With them, each file joins the group of the nearest earlier file within the threshold; the
 copies come last. The best threshold is chosen with the answers known, which favours them.
@@ -67,7 +67,7 @@ def at_the_door(images: omma.Collection, data: pathlib.Path, copies: dict[str, d
     """Asks for each copy before any is stored. Returns the share with the original first."""
     values = {}
     for id, row in copies.items():
-        answer, original = images.duplicates.copies_of(data / id), row["original"]
+        answer, original = images.duplicates.search(data / id), row["original"]
         classed = [copy.id for copy in answer if copy.relation.is_copy]
         first = [[one.id for one in some[:1]] == [original] for some in (answer, images.search(data / id, k=1))]
         values[id] = [*first, original in classed, any(other != original for other in classed)]
@@ -87,10 +87,10 @@ def of_omma(images: omma.Collection, files: dict, copies: dict[str, dict]) -> di
     rows = [[name, *(count[name] for count in counts)] for name in counts[0]]
     table("Omma's groups by set", ["set", "files", "false copies", "classed another shot"], rows)
     kept = {group.id for group in groups} & {row["original"] for row in copies.values()}
-    print(f"\nThe original is the centre, and proposed to keep, in {len(kept)} groups.")
+    print(f"\nThe original is the representative, and proposed to keep, in {len(kept)} groups.")
     if false:
         rows = [[id, members[id][1].kind, centres[id]] for id in sorted(false)[:: len(false) // 30 + 1]]
-        table(f"{len(rows)} of {len(false)} false copies", ["image", "class", "centre"], rows)
+        table(f"{len(rows)} of {len(false)} false copies", ["image", "class", "representative"], rows)
     return centres
 
 

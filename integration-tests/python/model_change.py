@@ -32,7 +32,7 @@ class Load:
         self.requests = {
             "search by picture": lambda n: images.search(files[n % len(files)]),
             "search by words": lambda n: images.search(text=("banana", "orange", "lemon")[n % 3]),
-            "search by id": lambda n: images.search(like=ids[n % len(ids)]),
+            "search by id": lambda n: images.search(image_id=ids[n % len(ids)]),
             "write": lambda n: images.put(f"written/{n}", files[n % len(files)], written=True),
         }
 
@@ -51,7 +51,7 @@ class Load:
 
 def change(db: omma.Client, images: omma.Collection, load: Load, model: str) -> None:
     """Goes through the phases."""
-    old = images.info().default_model
+    old = images.info().default_field
     time.sleep(USUAL_SECONDS)
     load.phase = "upload and load"
     job = images.add_model(model, wait=False)
@@ -59,14 +59,14 @@ def change(db: omma.Client, images: omma.Collection, load: Load, model: str) -> 
     job = db.jobs.wait(job)
     print(f"The job took {time.monotonic() - begun:.0f} s beside the load: {job}")
     load.phase = "after"
-    images.drop_model(old)
+    images.drop_field(old)
     time.sleep(USUAL_SECONDS / 2)
 
 
 def quality(images: omma.Collection, classes: dict[str, str], captions: list[dict[str, str]]) -> dict[str, float]:
     """Shares of hits that are of the query's class."""
-    search = functools.partial(images.search, where="not written = true")
-    alike = [[classes[hit.id] == right for hit in search(like=id, k=5)] for id, right in classes.items()]
+    search = functools.partial(images.search, filter="not written = true")
+    alike = [[classes[hit.id] == right for hit in search(image_id=id, k=5)] for id, right in classes.items()]
     told = [[classes[hit.id] == row["class"] for hit in search(text=row["text"], k=10)] for row in captions]
     first = np.mean([hits[0] for hits in alike])
     return {"by picture, first": first, "by picture, of 5": np.mean(alike), "by sentence, of 10": np.mean(told)}
@@ -93,7 +93,7 @@ def main() -> None:
         for (kind, phase), times in sorted(load.times.items(), key=lambda entry: entry[0][0]):
             print(f"| {kind} | {phase} | {len(times)} | {1e3 * np.median(times):.0f} | {1e3 * np.percentile(times, 99):.0f} |")
         db.delete_collection(fresh(db, "born").name)
-        born = db.collection("born", create=True, models=[changed.info().default_model])
+        born = db.collection("born", create=True, models=[changed.info().default_field])
         store(born, pictures.items())
         ours, theirs = quality(changed, classes, captions), quality(born, classes, captions)
     print("| | changed | began with the model |")

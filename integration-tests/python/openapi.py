@@ -38,10 +38,11 @@ def use_generated_client(url: str, picture: Path) -> None:
     set_alias.sync("live", client=client, body=models.SetAliasBody(collection="photos"))
     stored = put_image.sync("photos", "a.jpg", client=client, body=types.File(picture.read_bytes()))
     assert stored.effect == "created", stored
-    [image] = list_images.sync("live", client=client, embedding=True).images
-    copy = models.NewImage.from_dict({"embedding": image.embedding, "attributes": {"price": 5, "tags": ["x"]}})
+    [image] = list_images.sync("live", client=client, embeddings=True).images
+    [embedding] = image.embeddings.to_dict().values()
+    copy = models.NewImage.from_dict({"embedding": embedding, "attributes": {"price": 5, "tags": ["x"]}})
     put_image.sync("photos", "b.jpg", client=client, body=copy)
-    query = models.Query(like="a.jpg", filter_="price < 10", attributes=True)
+    query = models.Query(image_id="a.jpg", filter_="price < 10", include_attributes=True)
     [hit] = search.sync("photos", client=client, body=query).hits
     assert (hit.id, hit.attributes["price"]) == ("b.jpg", 5) and hit.score > 0.99, hit
     print("The generated client stores, searches and lists.")

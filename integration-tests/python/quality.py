@@ -37,7 +37,7 @@ def store(images: omma.Collection, source) -> None:
 
 def embeddings(images: omma.Collection, ids: list[str]) -> np.ndarray:
     """The stored embeddings, one row for each id."""
-    return np.array([image.embedding for image in images.get_many(ids, embedding=True)])
+    return np.array([image.embedding for image in images.get_many(ids, embeddings=True)])
 
 
 class Comparison:
@@ -129,7 +129,7 @@ def labelled(db: omma.Client, rows: list[dict], ids: list[str], stored: np.ndarr
         images = fresh(db, f"quality-{dataset}", matrix.shape[1])
         store(images, zip(names, matrix))
         exact = ranked(matrix, matrix, names)
-        found = [[hit.id for hit in images.search(like=n, k=len(names))] for n in names]
+        found = [[hit.id for hit in images.search(image_id=n, k=len(names))] for n in names]
         for label in ("class", "coarse_class"):
             numbers = by_label(label, members, found, exact)
             if len(numbers) < 2:

@@ -142,10 +142,10 @@ def wholes(db: omma.Client, data: pathlib.Path, rows: list[dict]) -> None:
         for n, path in enumerate(list(classes)[::3]):
             relevant = {other for other in classes if classes[other] == classes[path] and other != path}
             for without, of_way in figures.items():
-                ranking = search("ms for all", without, like=path, k=len(classes))
+                ranking = search("ms for all", without, image_id=path, k=len(classes))
                 for name, value in zip(("precision@5", "mAP"), precision_and_average_precision(ranking, relevant)):
                     of_way.setdefault(name, []).append(value)
-                search("ms by id", without, like=path)
+                search("ms by id", without, image_id=path)
                 if n % 2 == 0:
                     found = [hit for hit in search("ms by picture", without, data / path, k=6) if hit != path]
                     of_way.setdefault("precision@5 by picture", []).append(np.mean([hit in relevant for hit in found[:5]]))

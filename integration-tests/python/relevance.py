@@ -56,7 +56,7 @@ def main() -> None:
         measure(images, "descriptions", [({"text": text}, "grocery", [path]) for path, text in captions.items()])
         measure(images, "names", [({"text": name}, dataset, paths) for (dataset, name), paths in photos.items()])
         others = [(path, key[0], [p for p in paths if p != path]) for key, paths in photos.items() for path in paths]
-        measure(images, "photos", [({"like": path}, dataset, right) for path, dataset, right in others])
+        measure(images, "photos", [({"image_id": path}, dataset, right) for path, dataset, right in others])
 
 
 if __name__ == "__main__":

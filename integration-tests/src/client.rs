@@ -145,7 +145,7 @@ impl Client {
     /// If the call fails for another reason.
     pub async fn create(&self, name: &str, dimension: Option<u32>) -> Result<Collection> {
         let request = CreateCollectionRequest {
-            name: name.to_owned(),
+            collection: name.to_owned(),
             vector_space: dimension.map(|dimension| VectorSpace { id: format!("test-{dimension}"), dimension }),
             request_id: request_id(),
             ..CreateCollectionRequest::default()
@@ -162,7 +162,7 @@ impl Client {
     /// # Errors
     /// If the call fails.
     pub async fn count(&self, name: &str) -> Result<u64> {
-        let answer = self.collections().get_collection(GetCollectionRequest { name: name.to_owned() }).await?;
+        let answer = self.collections().get_collection(GetCollectionRequest { collection: name.to_owned() }).await?;
         Ok(answer.into_inner().collection.context("GetCollection answered without a collection")?.image_count())
     }
 
@@ -244,7 +244,7 @@ impl Client {
         let request = GetImageRequest {
             collection: collection.to_owned(),
             id: id.to_owned(),
-            include_embedding: true,
+            include_embeddings: true,
             ..Default::default()
         };
         match self.images().get_image(request).await {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anyhow::{Context, Result, ensure};
+use omma_common::schema::{self, Schema};
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
@@ -83,18 +84,11 @@ fn grouped<'i>(metadata: &Metadata, ids: &'i [String]) -> Result<BTreeMap<u32, V
 }
 
 fn header(metadata: &Metadata, collection: &str, group_id: u32) -> Result<GroupRequestHeader> {
-    let entries = metadata.collections.iter().filter_map(|e| e.collection.as_ref());
-    let by_name: HashMap<_, _> = entries.map(|c| (c.name.as_str(), c)).collect();
-    let collection = by_name.get(collection).with_context(|| format!("no collection {collection} in the metadata"))?;
-    Ok(GroupRequestHeader {
-        group_id,
-        collection_uid: collection.uid,
-        vectors: collection.vectors.clone(),
-        epoch: metadata.epoch,
-        slots_index: 0,
-        quantization: collection.quantization,
-        ..GroupRequestHeader::default()
-    })
+    let entries = metadata.collections.iter().filter_map(|e| Some((e.collection.as_ref()?, e.last_field_id)));
+    let by_name: HashMap<_, _> = entries.map(|entry| (entry.0.name.as_str(), entry)).collect();
+    let (collection, last_field_id) =
+        by_name.get(collection).with_context(|| format!("no collection {collection} in the metadata"))?;
+    Ok(GroupRequestHeader { group_id, epoch: metadata.epoch, ..schema::header(collection, *last_field_id) })
 }
 
 async fn held_by(
@@ -109,17 +103,20 @@ async fn held_by(
         let request = GetImagesRequest {
             header: Some(header.clone()),
             ids: batch.iter().map(|&id| id.clone()).collect(),
-            include_embedding: true,
+            field_ids: header.fields.iter().map(|field| field.id).collect(),
             consistency: Consistency::Any.into(),
             ..GetImagesRequest::default()
         };
         let answer = client.get_images(request).await.with_context(|| format!("asking shard node {node}"))?;
         for image in answer.into_inner().images {
-            for vector in &header.vectors {
-                let embedding = image.embeddings.get(&vector.name).or(image.embedding.as_ref());
-                let numbers = embedding.map(|e| e.values.len() as u32);
-                let fits = numbers == vector.vector_space.as_ref().map(|space| space.dimension);
-                ensure!(fits, "{} has an embedding of {numbers:?} numbers for {}", image.id, vector.name);
+            for field in Schema::from(header).added().filter(|field| field.is_vector()) {
+                let numbers = schema::values::whole_embedding(&image.values, field.id).map(|embedding| embedding.len());
+                ensure!(
+                    numbers == Some(field.dimension()),
+                    "{} has an embedding of {numbers:?} numbers for {}",
+                    image.id,
+                    field.name
+                );
             }
             has.insert(image.id);
         }

@@ -1,7 +1,7 @@
 //! Conversions between generated types, which only this crate may implement.
 
 use crate::v1::query::Target;
-use crate::v1::weighted_target::Target as Part;
+use crate::v1::term::Target as Part;
 
 impl From<Part> for Target {
     fn from(part: Part) -> Self {
@@ -10,6 +10,17 @@ impl From<Part> for Target {
             Part::Embedding(embedding) => Self::Embedding(embedding),
             Part::ImageId(id) => Self::ImageId(id),
             Part::Text(text) => Self::Text(text),
+        }
+    }
+}
+
+impl From<Target> for Part {
+    fn from(target: Target) -> Self {
+        match target {
+            Target::Picture(picture) => Self::Picture(picture),
+            Target::Embedding(embedding) => Self::Embedding(embedding),
+            Target::ImageId(id) => Self::ImageId(id),
+            Target::Text(text) => Self::Text(text),
         }
     }
 }

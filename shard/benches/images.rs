@@ -8,15 +8,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use omma_common::embeddings::Embeddings;
+use omma_common::plan;
+use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{PutRecord, PutRecords};
 use omma_shard::group::state_machine::{CommittedEntry, StateMachine};
-use omma_shard::images::VectorTerm;
-use omma_shard::images::command::one_vector;
-use omma_shard::images::{ImageQuery, ImageState, ImagesConfig, command};
+use omma_shard::images::{ImageState, ImagesConfig, command};
+use omma_shard::search::{Reading, answer};
 use omma_shard::store::Store;
 
+mod schema;
 mod vectors;
+use schema::{FIELD, one_vector};
 use vectors::clustered;
 
 const UID: u64 = 7;
@@ -33,11 +37,11 @@ fn open(folder: &std::path::Path) -> ImageState {
 fn put(first: u64, vectors: &[Vec<f32>]) -> Bytes {
     let record = |(i, v): (usize, &Vec<f32>)| PutRecord {
         id: format!("i{}", first + i as u64),
-        embeddings: [(1, omma_common::vector::to_bytes(v))].into(),
+        values: [(FIELD, Embeddings::from(v.clone()).to_value())].into(),
         ..PutRecord::default()
     };
     let records = vectors.iter().enumerate().map(record).collect();
-    let put = PutRecords { vectors: one_vector(DIMENSION as u32), records, ..PutRecords::default() };
+    let put = PutRecords { schema: Some(one_vector(DIMENSION)), records, ..PutRecords::default() };
     command::encode(&format!("request-{first}"), UID, Command::Put(put))
 }
 
@@ -76,11 +80,8 @@ fn search(c: &mut Criterion) {
     c.bench_function(&format!("search/{IMAGES} images, ranked by stored embeddings"), |b| {
         b.iter(|| {
             at = (at + 1) % 200;
-            let embedding = &vectors[IMAGES + at];
-            let vectors = VectorTerm::alone(1, embedding);
-            let query =
-                ImageQuery { vectors: &vectors, k: 10, accuracy: 1.0, filter: None, slots: None, attributes: false };
-            black_box(state.search_in(UID, &query).expect("hits"))
+            let query = plan::single(plan::knn(FIELD, to_bytes(&vectors[IMAGES + at])), 10);
+            black_box(answer(&state, Reading { uid: UID, ..Reading::default() }, &query).expect("hits"))
         });
     });
 }

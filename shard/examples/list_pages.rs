@@ -6,18 +6,24 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use omma_common::embeddings::Embeddings;
+use omma_common::schema::built_in::ATTRIBUTES;
+use omma_common::schema::values;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{PutRecord, PutRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter, ImageOrder};
 use omma_shard::group::state_machine::{CommittedEntry, StateError, StateMachine};
-use omma_shard::images::command::one_vector;
 use omma_shard::images::{ImageState, ImagesConfig, ListOptions, command};
 use omma_shard::store::Store;
 
+#[path = "../benches/schema/mod.rs"]
+mod schema;
+use schema::{FIELD, one_vector};
+
 const UID: u64 = 7;
-const DIMENSION: u32 = 4;
+const DIMENSION: usize = 4;
 const PER_COMMAND: u64 = 1_000;
 /// Images of a page.
 const PAGE: usize = 100;
@@ -53,11 +59,10 @@ fn record(n: u64, images: u64) -> PutRecord {
     ]);
     // Few different embeddings: the graph is not what is measured.
     let angle = (random % 50) as f32;
-    let embedding = omma_common::vector::to_bytes(&[angle.cos(), angle.sin(), 0.0, 0.0]);
+    let embedding = Embeddings::from(vec![angle.cos(), angle.sin(), 0.0, 0.0]).to_value();
     PutRecord {
         id: format!("photos/{number:08}/{n}.jpg"),
-        embeddings: [(1, embedding)].into(),
-        attributes,
+        values: [(FIELD, embedding), (ATTRIBUTES, values::of_attributes(attributes, Bytes::new()))].into(),
         ..PutRecord::default()
     }
 }
@@ -66,7 +71,7 @@ fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
     for index in state.stats().applied + 1..=images / PER_COMMAND {
         let records = ((index - 1) * PER_COMMAND..index * PER_COMMAND).map(|n| record(n, images)).collect();
         let put_micros = 1_700_000_000_000_000 + index as i64 * 10_000;
-        let put = PutRecords { vectors: one_vector(DIMENSION), records, put_micros, ..PutRecords::default() };
+        let put = PutRecords { schema: Some(one_vector(DIMENSION)), records, put_micros, ..PutRecords::default() };
         let command = Some(command::encode("", UID, Command::Put(put)));
         state.apply(vec![CommittedEntry { index, command }], Bytes::new())?;
     }
@@ -98,7 +103,7 @@ fn measure(state: &ImageState, name: &str, options: ListOptions<'_>) -> Result<(
     for _ in 0..3 {
         for after in &starts {
             let begun = Instant::now();
-            let page = state.list(UID, &ListOptions { after, ..options })?;
+            let page = state.list(UID, &ListOptions { after, fields: &[ATTRIBUTES], ..options })?;
             times.push((begun.elapsed(), page.images.len()));
         }
     }

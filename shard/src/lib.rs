@@ -1,8 +1,8 @@
 //! Omma's shard node: stores, replicates and searches images, and turns pictures into embeddings.
 //!
-//! A write passes through [`api`] (receives images), `omma_encoder` (embeds pictures), [`group`] (replicates the command),
-//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → node → models → metadata →
-//! images → group → {log, store}`.
+//! A write passes through [`api`] (receives images), [`features`] (compute the values of their fields), [`group`] (replicates the command),
+//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → jobs → features → node → models → metadata →
+//! search → images → group → {log, store}`.
 
 #![deny(unsafe_code)]
 
@@ -10,11 +10,13 @@ mod api;
 mod broken;
 mod config;
 pub mod disk_space;
+mod features;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod group;
 pub mod images;
+mod jobs;
 mod log;
 mod memory;
 pub mod metadata;
@@ -25,20 +27,20 @@ mod node;
 #[path = "../index/src/attributes/random.rs"]
 mod random_attributes;
 mod runtime;
+pub mod search;
 pub mod store;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use config::{EncoderArgs, ShardArgs, ShardConfig};
+pub use node::NodeError;
 use omma_common::admin::HealthSource;
 use omma_common::shutdown::{self, Shutdown};
 use omma_common::tls::args::{peer_dialer, peer_port};
+pub use runtime::runtime;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
-
-pub use config::{EncoderArgs, ShardArgs, ShardConfig};
-pub use node::NodeError;
-pub use runtime::runtime;
 
 /// Time limit for running calls at a shutdown. Streams from peers never end by themselves.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -57,7 +59,7 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
         () = shutdown.clone().begun() => return Ok(()),
     };
     probes.watch(&(node.clone() as Arc<dyn HealthSource>));
-    let background = tokio::spawn(node.clone().run_in_background());
+    let background = tokio::spawn(run_in_background(node.clone()));
     let (stop, stopped) = shutdown::channel();
     let mut serving = tokio::spawn(api::serve(listener, security, node.clone(), stopped));
     let (served, failure) = tokio::select! {
@@ -99,4 +101,10 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
         Some(Ok(served)) => served.map_err(NodeError::Serve),
         _ => Ok(()),
     }
+}
+
+/// Finds or forms the cluster, then does the node's background work. Never returns.
+async fn run_in_background(node: Arc<node::Node>) {
+    node.find_cluster().await;
+    tokio::join!(node.follow_cluster(), jobs::drive(&node));
 }

@@ -5,21 +5,23 @@
 //! in the order in which they were applied. So after a crash the store is in a state that it had at some moment since the
 //! last flush.
 
+mod batch;
 mod integrity;
 mod recovery;
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::ops::{Deref, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+/// A stored key or value; dereferences to bytes.
+pub use fjall::Slice as Value;
 use fjall::config::PartitioningPolicy;
 use fjall::util::prefix_to_range;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, Readable, Snapshot};
 
-/// A stored key or value; dereferences to bytes.
-pub use fjall::Slice as Value;
+pub use self::batch::Batch;
+pub(crate) use self::batch::{Lookup, Staged};
 
 /// Size of a table's memtable: changes in memory that no sorted file has yet.
 const MEMTABLE_BYTES: u64 = 16 << 20;
@@ -199,32 +201,6 @@ impl Store {
     /// Returns when all changes so far, in all tables, are on disk (fsync). A failed flush cannot be repeated.
     pub fn flush(&self) -> Result<(), StoreError> {
         recovery::flush(&self.0.path, &self.0.database).map_err(|e| self.0.error(e))
-    }
-}
-
-/// Changes of one table that take effect together or not at all. The last change of a key counts.
-#[derive(Default)]
-pub struct Batch(BTreeMap<Value, Option<Value>>);
-
-impl Batch {
-    /// Sets `key`.
-    pub fn insert(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        self.0.insert(key.as_ref().into(), Some(value.as_ref().into()));
-    }
-
-    /// Removes `key`, if it is there.
-    pub fn remove(&mut self, key: impl AsRef<[u8]>) {
-        self.0.insert(key.as_ref().into(), None);
-    }
-
-    /// Number of changes.
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    /// Whether nothing would change.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 }
 

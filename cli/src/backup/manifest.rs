@@ -1,18 +1,19 @@
 //! Manifests of a backup. A group's manifest is written after all its parts, the manifest of the whole backup last.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use omma_client::proto::{BackupMetadata, Collection};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::part::Part;
-use super::settings::Settings;
 use crate::exit::CliError;
 use crate::store::Store;
 use crate::store::layout::MANIFEST;
 
-/// Format 1 had no named vectors, and is still read.
-pub(crate) const FORMAT: u32 = 2;
+/// Manifests of other formats are refused.
+pub(crate) const FORMAT: u32 = 3;
 
 /// Largest accepted manifest. A backup of a billion images has about 4,000 parts.
 const LARGEST: u64 = 64 << 20;
@@ -20,14 +21,11 @@ const LARGEST: u64 = 64 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupManifest {
     pub(crate) format: u32,
-    /// Empty in backups of earlier versions.
-    #[serde(default)]
     pub(crate) cluster_id: String,
     /// Id of the collection. Its cluster never reuses it.
     pub(crate) collection_uid: u64,
-    /// Ids of the collection's named vectors. Empty in format 1.
-    #[serde(default)]
-    pub(crate) vector_ids: Vec<u32>,
+    /// Ids of the collection's fields.
+    pub(crate) field_ids: Vec<u32>,
     /// Epoch of the cluster map that assigned the slots to the groups.
     pub(crate) map_epoch: u64,
     pub(crate) group_id: u32,
@@ -42,7 +40,7 @@ pub(crate) struct GroupManifest {
 impl GroupManifest {
     /// Whether the images are known to be of this collection of this cluster.
     pub(crate) fn is_of(&self, cluster_id: &str, collection_uid: u64) -> bool {
-        !cluster_id.is_empty() && self.cluster_id == cluster_id && self.collection_uid == collection_uid
+        self.cluster_id == cluster_id && self.collection_uid == collection_uid
     }
 }
 
@@ -50,10 +48,8 @@ impl GroupManifest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
-    /// The collection's own name. In backups of earlier versions it may be an alias.
-    pub(crate) collection: String,
-    #[serde(flatten)]
-    pub(crate) settings: Settings,
+    /// With the weights of its projections.
+    pub(crate) metadata: BackupMetadata,
     pub(crate) images: u64,
     /// Digest of all images, whatever group they are in.
     pub(crate) digest: String,
@@ -61,6 +57,10 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
+    pub(crate) fn collection(&self) -> &Collection {
+        collection_of(Some(&self.metadata))
+    }
+
     pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
         self.groups.iter().flat_map(|group| &group.parts)
     }
@@ -80,7 +80,7 @@ pub(crate) struct ClusterManifest {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(untagged, expecting = "it is not the manifest of a backup")]
 pub(crate) enum Finished {
-    Collection(Manifest),
+    Collection(Box<Manifest>),
     Cluster(ClusterManifest),
 }
 
@@ -128,9 +128,17 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
     let damaged = |error| format!("is damaged: {error}");
     match serde_json::from_str::<Versioned>(json).map_err(damaged)?.format {
-        1..=FORMAT => serde_json::from_str(json).map_err(damaged),
-        other => Err(format!("has format {other}; this version reads 1 to {FORMAT}")),
+        FORMAT => serde_json::from_str(json).map_err(damaged),
+        other => Err(format!(
+            "has format {other}, and this version reads only {FORMAT}: use the version of Omma that made it"
+        )),
     }
+}
+
+/// An empty one if the metadata lack it, which the cluster then refuses.
+pub(super) fn collection_of(metadata: Option<&BackupMetadata>) -> &Collection {
+    static NONE: LazyLock<Collection> = LazyLock::new(Collection::default);
+    metadata.and_then(|metadata| metadata.collection.as_ref()).unwrap_or(&NONE)
 }
 
 #[cfg(test)]
@@ -140,24 +148,23 @@ mod tests {
     use super::*;
     use crate::store::{BackupLocation, Purpose};
 
-    /// As the first version wrote it.
-    fn first_version() -> Value {
+    fn example() -> Value {
         let part = json!({ "file": "group-1-00000.part", "images": 7, "bytes": 99, "blake3": "00" });
         let group = json!({
-            "format": 1, "collection_uid": 1, "map_epoch": 2, "group_id": 1, "applied_index": 9, "images": 7,
+            "format": 3, "cluster_id": "c", "field_ids": [16], "collection_uid": 1, "map_epoch": 2, "group_id": 1, "applied_index": 9, "images": 7,
             "digest": "00", "parts": [part],
         });
         json!({
-            "format": 1, "collection": "a", "vector_space": "s", "dimension": 4, "images": 7, "digest": "00",
+            "format": 3, "metadata": { "collection": { "name": "a" } }, "images": 7, "digest": "00",
             "groups": [group],
         })
     }
 
     #[test]
     fn a_manifest_is_whole_or_refused() {
-        let manifest: Manifest = serde_json::from_value(first_version()).unwrap();
+        let manifest: Manifest = serde_json::from_value(example()).unwrap();
         let whole = encode(&manifest).unwrap();
-        assert_eq!(decode(&whole), Ok(Finished::Collection(manifest)));
+        assert_eq!(decode(&whole), Ok(Finished::Collection(manifest.into())));
         for at in 7..whole.len() {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
@@ -170,25 +177,21 @@ mod tests {
     async fn only_the_first_of_two_runs_finishes() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(BackupLocation::Folder(dir.path().to_owned()), Purpose::Writing).await.unwrap();
-        let first: Manifest = serde_json::from_value(first_version()).unwrap();
+        let first: Manifest = serde_json::from_value(example()).unwrap();
         let runs = [1, 2].map(|images| Manifest { images, ..first.clone() });
         let (a, b) = tokio::join!(finish(&store, &runs[0]), finish(&store, &runs[1]));
         let winner = &runs[usize::from(b.is_ok())];
         assert!(a.and(b).unwrap_err().to_string().contains("another backup"));
-        assert_eq!(finished(&store).await.unwrap(), Some(Finished::Collection(winner.clone())));
+        assert_eq!(finished(&store).await.unwrap(), Some(Finished::Collection(winner.clone().into())));
         finish(&store, winner).await.expect("a request whose answer was lost is repeated");
     }
 
     #[test]
-    fn earlier_manifests_are_read_and_later_ones_refused() {
-        let mut json = first_version();
-        json["expiry_attribute"] = "until".into();
-        let Ok(Finished::Collection(manifest)) = decode(&encode(&json).unwrap()) else { panic!("it is not read") };
-        assert_eq!(manifest.settings.options().expiry_attribute, "until");
-        let vectors = manifest.settings.vectors();
-        assert!(matches!(&vectors[..], [only] if only.id == 1 && only.space().dimension == 4), "{vectors:?}");
-        assert!(!manifest.groups[0].is_of("", 1) && !manifest.groups[0].is_of("a", 1), "its cluster is unknown");
-        json["format"] = 3.into();
-        assert!(decode::<Finished>(&encode(&json).unwrap()).unwrap_err().contains("has format 3"));
+    fn other_formats_are_refused() {
+        for format in [FORMAT - 1, FORMAT + 1] {
+            let problem =
+                decode::<Finished>(&encode(&json!({ "format": format, "collection": "a" })).unwrap()).unwrap_err();
+            assert!(problem.contains(&format!("has format {format}")), "{problem}");
+        }
     }
 }

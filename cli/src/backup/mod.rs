@@ -1,31 +1,30 @@
 //! `omma backup` and `omma restore`: copy collections to a folder or an object store, and into any cluster.
 
+mod fields;
 mod manifest;
 mod part;
 mod read;
 mod restore;
 mod send;
 mod series;
-mod settings;
 mod summary;
 mod take;
-mod vectors;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
+use manifest::{GroupManifest, Manifest};
 use omma_client::Omma;
+pub(crate) use restore::{RestoreArgs, run as run_restore};
 use serde_json::json;
+use series::Origin;
+use summary::Summary;
 
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::store::{BackupLocation, Purpose, Store};
 use crate::text::count;
-use manifest::{GroupManifest, Manifest};
-pub(crate) use restore::{RestoreArgs, run as run_restore};
-use series::Origin;
-use summary::Summary;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true))]
@@ -98,7 +97,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
 }
 
 fn summary(store: &Store, manifest: &Manifest) -> Summary {
-    let Manifest { collection, images, digest, groups, .. } = manifest;
+    let (Manifest { images, digest, groups, .. }, collection) = (manifest, &manifest.collection().name);
     let group = |g: &GroupManifest| json!({ "group_id": g.group_id, "applied_index": g.applied_index });
     let groups: Vec<_> = groups.iter().map(group).collect();
     Summary {

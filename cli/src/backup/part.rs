@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::exit::CliError;
 use crate::store::{Store, Upload};
 
-const MAGIC: &[u8; 8] = b"ommabak\x01";
+const MAGIC: &[u8; 8] = b"ommabak\x02";
 /// Largest accepted part. A part is closed as soon as it has 64 MiB.
 const LARGEST_PART: u64 = 256 << 20;
 
@@ -137,11 +137,10 @@ pub(crate) fn images(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::BackupLocation;
-    use crate::store::Purpose;
+    use crate::store::{BackupLocation, Purpose};
 
     fn image(n: u8) -> BackupImage {
-        BackupImage { id: format!("i{n}"), embedding: vec![n; 8], ..BackupImage::default() }
+        BackupImage { id: format!("i{n}"), content_digest: vec![n; 8], ..BackupImage::default() }
     }
 
     #[tokio::test]

@@ -6,12 +6,11 @@ use omma_client::proto::{BeginBackupResponse, Collection, GroupBackup};
 use omma_common::error::Reason;
 use prost::Message;
 
-use super::manifest::{self, FORMAT, GroupManifest};
+use super::manifest::{self, FORMAT, GroupManifest, collection_of};
 use super::part::{self, PartWriter, SetDigest};
 use crate::exit::CliError;
 use crate::output::note;
-use crate::store::Store;
-use crate::store::layout;
+use crate::store::{Store, layout};
 
 /// Most snapshots of one group that a backup tries before it gives up.
 const MAX_ATTEMPTS: usize = 5;
@@ -29,12 +28,12 @@ pub(super) struct Source<'a> {
 
 impl Source<'_> {
     /// Returns the manifest of a group that an earlier run finished, if it is of the same collection with the same
-    /// vectors, all its parts are intact, and the slots are still assigned to the same groups.
+    /// fields, all its parts are intact, and the slots are still assigned to the same groups.
     pub(super) async fn kept(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
         let fits = |g: &GroupManifest| {
             g.is_of(self.cluster_id, self.collection.uid)
                 && (g.map_epoch, g.group_id) == (self.map_epoch, group)
-                && g.vector_ids == vector_ids(self.collection)
+                && g.field_ids == field_ids(self.collection)
         };
         let checking = async {
             let found = manifest::read::<GroupManifest>(self.store, &layout::group_manifest(group)).await?;
@@ -81,8 +80,8 @@ impl Source<'_> {
         let begun = self.omma.begin_backup(&self.collection.name, &[group]).await?;
         check_same(&begun, self.cluster_id, self.collection)?;
         // A name may stand for another model by now.
-        if begun.collection.as_ref().map(vector_ids) != Some(vector_ids(self.collection)) {
-            return Err(CliError::Failed("the collection's vectors have changed: run the backup again".into()));
+        if field_ids(collection_of(begun.metadata.as_ref())) != field_ids(self.collection) {
+            return Err(CliError::Failed("the collection's fields have changed: run the backup again".into()));
         }
         let snapshot = begun.group_backups.into_iter().next().filter(|_| begun.map_epoch == self.map_epoch);
         snapshot.ok_or_else(|| CliError::Failed("the cluster map has changed: run the backup again".into()))
@@ -93,10 +92,8 @@ impl Source<'_> {
         let GroupBackup { group_id, applied_index, image_count, .. } = *snapshot;
         let (mut images, mut digest, mut parts, mut page_token) = (0, SetDigest::default(), Vec::new(), String::new());
         loop {
-            let mut page = self.omma.read_backup(&self.collection.name, &snapshot.backup_token, &page_token).await?;
-            for image in &mut page.images {
-                // The manifest will not know a vector that was added as the backup began.
-                image.embeddings.retain(|embedding| self.collection.vectors.iter().any(|v| v.name == embedding.vector));
+            let page = self.omma.read_backup(&self.collection.name, &snapshot.backup_token, &page_token).await?;
+            for image in &page.images {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
                 images += 1;
@@ -126,7 +123,7 @@ impl Source<'_> {
             format: FORMAT,
             cluster_id: self.cluster_id.to_owned(),
             collection_uid: self.collection.uid,
-            vector_ids: vector_ids(self.collection),
+            field_ids: field_ids(self.collection),
             map_epoch: self.map_epoch,
             group_id,
             applied_index,
@@ -139,8 +136,8 @@ impl Source<'_> {
     }
 }
 
-fn vector_ids(collection: &Collection) -> Vec<u32> {
-    collection.vectors.iter().map(|vector| vector.id).collect()
+fn field_ids(collection: &Collection) -> Vec<u32> {
+    collection.fields.iter().map(|field| field.id).collect()
 }
 
 /// Checks that snapshots are of `collection`, and not of another one that has its name by now.
@@ -149,7 +146,7 @@ pub(super) fn check_same(
     cluster_id: &str,
     collection: &Collection,
 ) -> Result<(), CliError> {
-    if begun.cluster_id == cluster_id && begun.collection.as_ref().is_some_and(|now| now.uid == collection.uid) {
+    if begun.cluster_id == cluster_id && collection_of(begun.metadata.as_ref()).uid == collection.uid {
         return Ok(());
     }
     Err(CliError::Failed(format!("{:?} is no longer the collection that the backup began with", collection.name)))

@@ -7,17 +7,17 @@ use clap::Args;
 use omma_client::Omma;
 use omma_client::proto::Collection;
 use omma_common::error::Reason;
+use omma_common::schema;
 use serde_json::{Value, json};
 
 use super::manifest::{self, ClusterManifest, Finished, Manifest};
 use super::summary::Summary;
 use super::take::open_member;
-use super::{send, series, vectors};
+use super::{fields, send, series};
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::store::BackupLocation;
 use crate::store::layout::{self, MANIFEST};
-use crate::store::{Purpose, Store};
+use crate::store::{BackupLocation, Purpose, Store};
 use crate::text::{count, thousands};
 
 #[derive(Debug, Args)]
@@ -43,7 +43,7 @@ struct Flags {
     /// collections since.
     #[arg(long)]
     resume: bool,
-    /// Do without the models that the cluster lacks. Their vectors keep their embeddings, but take neither pictures nor
+    /// Do without the models that the cluster lacks. Their fields keep their embeddings, but take neither pictures nor
     /// words.
     #[arg(long)]
     without_models: bool,
@@ -54,7 +54,7 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
     let Some(finished) = manifest::finished(&store).await? else { return Err(no_backup(&store).await) };
     let Summary { json, text } = match (finished, args.name) {
         (Finished::Collection(manifest), name) => {
-            let name = name.as_ref().unwrap_or(&manifest.collection);
+            let name = name.as_ref().unwrap_or(&manifest.collection().name);
             collection(&context.connect().await?, &store, &manifest, name, args.flags).await?
         }
         (Finished::Cluster(whole), None) => all(&context.connect().await?, &store, &whole, args.flags).await?,
@@ -85,24 +85,20 @@ async fn collection(
     name: &str,
     flags: Flags,
 ) -> Result<Summary, CliError> {
-    let settings = &manifest.settings;
-    let into = match existing(omma, name, manifest, flags.resume).await? {
-        Some(collection) => collection,
-        None => {
-            vectors::create(omma, name, settings, vectors::prepare(omma, settings, flags.without_models).await?).await?
-        }
-    };
-    vectors::adjust(omma, &into, settings).await?;
+    check_target(omma, name, manifest, flags.resume).await?;
+    let metadata = fields::with_models(omma, &manifest.metadata, flags.without_models).await?;
+    let into = omma.restore_collection(name, metadata).await?;
+    fields::tell_of_lost_models(manifest.collection(), &into);
     let expired = send::images(omma, store, manifest, &into).await?;
-    let jobs = vectors::fill(omma, name).await?;
+    let jobs = fields::backfill(omma, name).await?;
     let restored = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
     let mut text = match expired {
         0 => format!("{restored}."),
         1 => format!("{restored}; 1 of them has expired."),
         _ => format!("{restored}; {} of them have expired.", thousands(expired)),
     };
-    for (vector, job) in &jobs {
-        text += &format!("\n{vector} had not seen all of them: job {job} fills it. See `omma jobs`.");
+    for (field, job) in &jobs {
+        text += &format!("\n{field} had not seen all of them: job {job} fills it. See `omma jobs`.");
     }
     let (images, job_ids): (_, Vec<_>) = (manifest.images, jobs.iter().map(|(_, job)| job).collect());
     let json = json!({ "collection": name, "images": images, "expired": expired, "digest": manifest.digest, "job_ids": job_ids });
@@ -111,16 +107,13 @@ async fn collection(
 
 /// Restores all collections and then their aliases. Stores nothing if any name is in use, or a model is missing.
 async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, flags: Flags) -> Result<Summary, CliError> {
-    let mut to_create = Vec::new();
     for (name, digest) in &whole.collections {
         let (_, manifest) = member(store, name, digest).await?;
-        if existing(omma, name, &manifest, flags.resume).await?.is_none() {
-            to_create.push(manifest.settings);
-        }
+        check_target(omma, name, &manifest, flags.resume).await?;
     }
     check_aliases(omma, &whole.aliases).await?;
-    for settings in &to_create {
-        vectors::prepare(omma, settings, flags.without_models).await?;
+    for (name, digest) in &whole.collections {
+        fields::with_models(omma, &member(store, name, digest).await?.1.metadata, flags.without_models).await?;
     }
     let (mut collections, mut lines): (Vec<Value>, Vec<String>) = Default::default();
     for (name, digest) in &whole.collections {
@@ -146,7 +139,9 @@ async fn all(omma: &Omma, store: &Store, whole: &ClusterManifest, flags: Flags) 
 async fn member(all: &Store, name: &str, digest: &str) -> Result<(Store, Manifest), CliError> {
     let store = open_member(all, name, Purpose::Reading).await?;
     match manifest::finished(&store).await? {
-        Some(Finished::Collection(found)) if found.collection == name && found.digest == digest => Ok((store, found)),
+        Some(Finished::Collection(found)) if found.collection().name == name && found.digest == digest => {
+            Ok((store, *found))
+        }
         _ => Err(CliError::Failed(format!("{} is missing, or of another backup", store.location.of(MANIFEST)))),
     }
 }
@@ -166,13 +161,13 @@ async fn check_aliases(omma: &Omma, wanted: &BTreeMap<String, String>) -> Result
     Ok(())
 }
 
-/// The collection of this name, if there is one. Fails if the backup may not be restored into it.
-async fn existing(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<Option<Collection>, CliError> {
+/// Fails if there is a collection of this name into which the backup may not be restored.
+async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
     match omma.get_collection(name).await {
-        Ok(there) => may_fill(name, &there, manifest, resume).map(|()| Some(there)).map_err(|problem| {
+        Ok(there) => may_fill(name, &there, manifest, resume).map_err(|problem| {
             CliError::Failed(format!("{problem}. With --as, the backup of one collection can get another name"))
         }),
-        Err(error) if error.reason() == Some(Reason::CollectionNotFound) => Ok(None),
+        Err(error) if error.reason() == Some(Reason::CollectionNotFound) => Ok(()),
         Err(error) => Err(error.into()),
     }
 }
@@ -186,7 +181,7 @@ fn may_fill(name: &str, there: &Collection, manifest: &Manifest, resume: bool) -
             there.name
         ));
     }
-    let differences = manifest.settings.differences(there);
+    let differences = schema::differences(there, manifest.collection());
     if !differences.is_empty() {
         return Err(format!("the collection {name:?} exists with other settings: {}", differences.join(", ")));
     }
@@ -205,14 +200,15 @@ fn may_fill(name: &str, there: &Collection, manifest: &Manifest, resume: bool) -
 
 #[cfg(test)]
 mod tests {
-    use super::super::settings::Settings;
+    use omma_client::proto::{BackupMetadata, Field, FieldKind, VectorSpace};
+
     use super::*;
 
     #[test]
     fn restore_needs_an_empty_collection_or_resume() {
         let empty = Collection { name: "photos".into(), ..Collection::default() };
-        let (collection, settings, digest) = (empty.name.clone(), Settings::of(&empty), String::new());
-        let manifest = Manifest { format: 1, collection, settings, images: 1_000, digest, groups: Vec::new() };
+        let metadata = BackupMetadata { collection: Some(empty.clone()), subscriptions: Vec::new() };
+        let manifest = Manifest { format: 1, metadata, images: 1_000, digest: String::new(), groups: Vec::new() };
         let may = |image_count, resume| {
             may_fill("photos", &Collection { image_count: Some(image_count), ..empty.clone() }, &manifest, resume)
         };
@@ -225,6 +221,22 @@ mod tests {
             assert!(may_fill("live", &empty, &manifest, resume).unwrap_err().contains("is an alias"));
             let other = Collection { without_thumbnails: true, ..empty.clone() };
             assert!(may_fill("photos", &other, &manifest, resume).unwrap_err().contains("without_thumbnails"));
+        }
+    }
+
+    #[test]
+    fn embeddings_are_never_restored_into_another_field() {
+        let with = |name: &str, space: &str, dimension| {
+            let vector_space = Some(VectorSpace { id: space.into(), dimension });
+            let field = Field { name: name.into(), kind: FieldKind::Vector.into(), vector_space, ..Field::default() };
+            Collection { name: "photos".into(), fields: vec![field], ..Collection::default() }
+        };
+        let metadata = BackupMetadata { collection: Some(with("own", "s", 2)), subscriptions: Vec::new() };
+        let manifest =
+            Manifest { format: manifest::FORMAT, metadata, images: 1, digest: String::new(), groups: Vec::new() };
+        assert_eq!(may_fill("photos", &with("own", "s", 2), &manifest, true), Ok(()));
+        for other in [with("other", "s", 2), with("own", "t", 2), with("own", "s", 3)] {
+            assert!(may_fill("photos", &other, &manifest, true).unwrap_err().contains("its schema"), "{other:?}");
         }
     }
 }

@@ -5,8 +5,9 @@ use futures::{TryStreamExt, stream};
 use indicatif::ProgressBar;
 use omma_client::Omma;
 use omma_client::proto::attribute_value::Kind;
-use omma_client::proto::{BackupImage, Collection};
+use omma_client::proto::{AttributesValue, BackupImage, Collection};
 use omma_common::error::Reason;
+use omma_common::schema::built_in;
 use prost::Message;
 
 use super::manifest::Manifest;
@@ -112,5 +113,11 @@ impl Sender<'_> {
 }
 
 fn has_time(image: &BackupImage, attribute: &str) -> bool {
-    image.attributes.get(attribute).is_some_and(|value| matches!(value.kind, Some(Kind::TimestampValue(_))))
+    let own =
+        image.values.iter().find(|value| value.field.strip_prefix(built_in::PREFIX) == Some(built_in::ATTRIBUTES_MASK));
+    let own = own
+        .filter(|_| !attribute.is_empty())
+        .and_then(|own| AttributesValue::decode(own.value.clone()).ok())
+        .unwrap_or_default();
+    own.attributes.get(attribute).is_some_and(|value| matches!(value.kind, Some(Kind::TimestampValue(_))))
 }

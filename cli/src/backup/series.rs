@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use omma_client::proto::BeginBackupResponse;
 use serde::{Deserialize, Serialize};
 
-use super::manifest::{self, FORMAT};
+use super::manifest::{self, FORMAT, collection_of};
 use crate::exit::CliError;
 use crate::output::note;
 use crate::store::layout::{self, MANIFEST, ORIGIN};
@@ -32,7 +32,7 @@ impl Origin {
     }
 
     pub(super) fn collection(begun: &BeginBackupResponse) -> Self {
-        let uid = begun.collection.as_ref().map_or(0, |collection| collection.uid);
+        let uid = collection_of(begun.metadata.as_ref()).uid;
         Self { cluster_id: begun.cluster_id.clone(), collection_uid: Some(uid) }
     }
 }

@@ -8,10 +8,9 @@ use omma_client::{ClientError, Omma};
 use omma_common::error::Reason;
 use tokio::time::{Instant, sleep};
 
-use super::manifest::{self, ClusterManifest, FORMAT, Finished, GroupManifest, Manifest};
+use super::manifest::{self, ClusterManifest, FORMAT, Finished, GroupManifest, Manifest, collection_of};
 use super::part::{self, SetDigest};
 use super::read::{Source, check_same};
-use super::settings::Settings;
 use crate::exit::CliError;
 use crate::output::note;
 use crate::progress;
@@ -23,9 +22,23 @@ use crate::text::count;
 const WAIT_FOR_MOVES: Duration = Duration::from_secs(3600);
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Takes the snapshots of a collection.
-pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse, ClientError> {
-    after_moves(WAIT_FOR_MOVES, async || omma.begin_backup(name, &[]).await).await
+/// Takes the snapshots of a collection, and gives its projections their weights: they may be dropped before the backup ends.
+pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
+    let mut begun = after_moves(WAIT_FOR_MOVES, async || omma.begin_backup(name, &[]).await).await?;
+    for Collection { name, fields, .. } in begun.metadata.iter_mut().flat_map(|metadata| &mut metadata.collection) {
+        for field in fields {
+            let Some(projection) = &mut field.projection else { continue };
+            let read = omma.get_projection(name, &field.name).await?;
+            if read.digest != projection.digest {
+                return Err(CliError::Failed(format!(
+                    "the field {} has changed just now: run the backup again",
+                    field.name
+                )));
+            }
+            projection.weights = read.weights;
+        }
+    }
+    Ok(begun)
 }
 
 /// Repeats a call while it is refused because slots move, for at most `patience`.
@@ -45,8 +58,8 @@ async fn after_moves<T>(patience: Duration, call: impl AsyncFn() -> Result<T, Cl
 
 /// Backs up the collection whose snapshots have `begun`. Keeps the groups that an interrupted run has finished.
 pub(super) async fn collection(omma: &Omma, store: &Store, begun: BeginBackupResponse) -> Result<Manifest, CliError> {
-    let BeginBackupResponse { collection, map_epoch, group_backups, cluster_id } = begun;
-    let collection = collection.unwrap_or_default();
+    let BeginBackupResponse { metadata, map_epoch, group_backups, cluster_id } = begun;
+    let collection = collection_of(metadata.as_ref()).clone();
     let bar = progress::bar(group_backups.iter().map(|group| group.image_count).sum(), "backup");
     bar.set_message(collection.name.clone());
     let source = &Source { omma, store, cluster_id: &cluster_id, collection: &collection, map_epoch, bar: &bar };
@@ -71,8 +84,7 @@ pub(super) async fn collection(omma: &Omma, store: &Store, begun: BeginBackupRes
     groups.iter().for_each(|group| digest.join(&group.digest));
     let whole = Manifest {
         format: FORMAT,
-        settings: Settings::read(omma, &collection).await?,
-        collection: collection.name,
+        metadata: metadata.unwrap_or_default(),
         images: groups.iter().map(|group| group.images).sum(),
         digest: digest.to_hex(),
         groups,
@@ -106,7 +118,7 @@ pub(super) async fn all(
             Err(error) => return Err(error),
         }
     }
-    let collections = taken.iter().map(|taken| (taken.collection.clone(), taken.digest.clone())).collect();
+    let collections = taken.iter().map(|taken| (taken.collection().name.clone(), taken.digest.clone())).collect();
     let whole = ClusterManifest { format: FORMAT, collections, aliases };
     // Such an alias was switched, perhaps to a new collection. The backup would have neither the old images nor the new.
     if let Some((alias, name)) = whole.aliases.iter().find(|(_, name)| !whole.collections.contains_key(*name)) {
@@ -123,7 +135,7 @@ async fn member(omma: &Omma, all: &Store, cluster_id: &str, listed: &Collection)
     let found = match manifest::finished(&store).await? {
         None => None,
         Some(Finished::Collection(found)) if found.groups.iter().all(|g| g.is_of(cluster_id, listed.uid)) => {
-            Some(found)
+            Some(*found)
         }
         // It may be the last copy of a collection that was deleted by mistake.
         Some(_) => {

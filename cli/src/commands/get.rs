@@ -22,9 +22,9 @@ pub(crate) struct GetArgs {
     ids: Vec<String>,
     #[command(flatten)]
     within: InCollection,
-    /// Include the embeddings (with --json): `embedding` is that of the collection's first vector, `embeddings` has the others.
-    #[arg(long)]
-    embedding: bool,
+    /// Include the embeddings (with --json), by the names of their fields.
+    #[arg(long, alias = "embedding")]
+    embeddings: bool,
     /// Write the thumbnail of the first image, a small JPEG, to this file.
     #[arg(long, value_name = "FILE")]
     thumbnail: Option<PathBuf>,
@@ -37,8 +37,9 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     let omma = context.connect().await?;
     let options = ReadOptions {
         consistency: args.consistency,
-        include_embedding: args.embedding,
+        include_embeddings: args.embeddings,
         include_thumbnail: args.thumbnail.is_some(),
+        ..ReadOptions::default()
     };
     let images = omma.batch_get_images(&args.within.collection, args.ids.clone(), &options).await?;
     if let (Some(file), Some(image)) = (&args.thumbnail, images.first()) {
@@ -50,7 +51,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     let missing: Vec<&String> = args.ids.iter().filter(|id| !images.iter().any(|i| i.id == **id)).collect();
     context.output.result(
         || json!({ "images": images, "missing": missing }),
-        || if images.is_empty() { String::new() } else { table(&images) + &of_files(&images) },
+        || if images.is_empty() { String::new() } else { table(&images) + &of_files(&images) + &of_fields(&images) },
     )?;
     for Image { id, .. } in images.iter().filter(|image| image.needs_picture) {
         note(format!("omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"));
@@ -59,6 +60,12 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         note(format!("omma: there is no image {id:?} in {}", args.within.collection));
     }
     if missing.is_empty() { Ok(()) } else { Err(CliError::Some(missing.len())) }
+}
+
+/// A line for each image that has values of scalar fields.
+fn of_fields(images: &[Image]) -> String {
+    let known = images.iter().filter(|image| !image.fields.is_empty());
+    known.map(|image| format!("\nOmma has computed for {}: {}", image.id, json!(image.fields))).collect()
 }
 
 /// A line for each image whose file knows something.

@@ -10,7 +10,7 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
     let mut columns = vec![">rank", ">score"];
     columns.extend(hits.iter().any(|hit| hit.relevance.is_some()).then_some(">relevance"));
     columns.push("id");
-    let has_likes = hits.iter().any(|hit| !hit.because_of.is_empty());
+    let has_likes = hits.iter().any(|hit| !hit.seed_id.is_empty());
     columns.extend(has_likes.then_some("because of"));
     let has_boxes = hits.iter().any(|hit| hit.r#box.is_some());
     columns.extend(has_boxes.then_some("where"));
@@ -23,7 +23,7 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
         cells.extend(
             [
                 Some(hit.id.clone()),
-                has_likes.then(|| hit.because_of.clone()),
+                has_likes.then(|| hit.seed_id.clone()),
                 has_boxes.then(|| place(hit)),
                 Some(attributes),
             ]
@@ -40,5 +40,5 @@ fn place(hit: &Hit) -> String {
     let Some(part) = hit.r#box else { return String::new() };
     let numbers =
         boxes::to_array(part).map(|number| format!("{:.2}", (number * 100.0 + 0.01).floor() / 100.0)).join(",");
-    format!("{} {numbers}", if hit.located { "exactly" } else { "around" })
+    format!("{} {numbers}", if hit.verified { "exactly" } else { "around" })
 }

@@ -66,13 +66,13 @@ fn table(jobs: &[Job]) -> String {
     let mut table = Table::new(&[">job", "collection", "work", "state", ">done", ">to do", ">rate", ">time left"]);
     let mut notes = String::new();
     for job in jobs {
-        let Job { job_id, collection, vector, problem, .. } = job;
+        let Job { job_id, collection, field, last_error: problem, .. } = job;
         let has_ended = matches!(job.state(), JobState::Done | JobState::Cancelled);
         table.row([
             job_id.to_string(),
             collection.clone(),
             match job.kind() {
-                JobKind::FillVector => format!("fill {vector}"),
+                JobKind::Backfill => format!("fill {field}"),
                 JobKind::FindDuplicates => "find duplicates".into(),
                 _ => "delete by filter".into(),
             },
@@ -82,7 +82,7 @@ fn table(jobs: &[Job]) -> String {
             rate(job).unwrap_or_default(),
             time_left(job).unwrap_or_default(),
         ]);
-        if !has_ended && job.skipped_count > 0 && job.kind() == JobKind::FillVector {
+        if !has_ended && job.skipped_count > 0 && job.kind() == JobKind::Backfill {
             let skipped = thousands(job.skipped_count);
             notes +=
                 &format!("\nJob {job_id} needs pictures that have no thumbnail ({skipped}): run `omma index` again.");

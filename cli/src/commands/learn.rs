@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 
 use clap::Args;
-use omma_client::proto::{LearnVectorRequest, LearnVectorResponse, LearningMethod, Quality};
+use omma_client::proto::{LearnProjectionRequest, LearnProjectionResponse, LearningMethod, Quality};
 use omma_common::limits::MAX_LABELS;
 use serde_json::json;
 
@@ -32,10 +32,10 @@ pub(crate) struct LearnArgs {
     prefix: String,
     #[command(flatten)]
     within: InCollection,
-    /// The collection's model or vector to learn from; its default if left out.
-    #[arg(long = "model", visible_alias = "vector", value_name = "NAME")]
-    source: Option<String>,
-    /// Name of the new vector; "learned" if left out.
+    /// The collection's model or field to learn from; its default if left out.
+    #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
+    input: Option<String>,
+    /// Name of the new field; "learned" if left out.
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
     /// The collection will never have other classes than the labels name. That allows a method which is better for these,
@@ -55,23 +55,23 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
         Some(path) => (subsample(read_labels(path, args.label, &args.prefix).await?), String::new()),
         None => (BTreeMap::new(), args.label.unwrap_or_default()),
     };
-    let request = LearnVectorRequest {
+    let request = LearnProjectionRequest {
         collection: args.within.collection,
         labels,
         label_attribute,
-        source: args.source.unwrap_or_default(),
+        input: args.input.unwrap_or_default(),
         name: args.name.unwrap_or_default(),
         all_classes: args.all_classes,
         dry_run: args.dry_run,
         request_id: String::new(),
     };
     let omma = context.connect().await?;
-    let learned = omma.learn_vector(request).await?;
+    let learned = omma.learn_projection(request).await?;
     context.output.say(report(&learned))?;
     let last = match learned.job_id {
         0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
         0 => "Nothing was added.".to_owned(),
-        id if args.no_wait => format!("Job {id} fills {}. `omma jobs wait {id}` follows it.", learned.vector),
+        id if args.no_wait => format!("Job {id} fills {}. `omma jobs wait {id}` follows it.", learned.field),
         id => outcome(&omma, &follow(&omma, id).await?).await?,
     };
     context.output.result(|| json!(learned), || last)
@@ -90,10 +90,10 @@ fn subsample(all: HashMap<String, String>) -> BTreeMap<String, String> {
     by_class.chunks(RUN).step_by(step).flatten().cloned().collect()
 }
 
-fn report(learned: &LearnVectorResponse) -> String {
+fn report(learned: &LearnProjectionResponse) -> String {
     let (images, classes) =
         (count(learned.image_count.into(), "image", "images"), count(learned.class_count.into(), "class", "classes"));
-    let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.source);
+    let mut out = format!("Learned from {images} in {classes}, with {}.\n", learned.input);
     if let Some(first) = learned.unknown_ids.first() {
         out +=
             &format!("Left out {} of no image, such as {first}.\n", count(learned.unknown_count.into(), "id", "ids"));
@@ -103,10 +103,10 @@ fn report(learned: &LearnVectorResponse) -> String {
     }
     let mut table = Table::new(&["", ">known classes: precision@1", ">mAP", ">new classes: precision@1", ">mAP"]);
     let cells = |quality: Option<Quality>| match quality {
-        Some(own) => [own.precision, own.mean_average_precision].map(|share| format!("{share:.3}")),
+        Some(own) => [own.precision_at_1, own.mean_average_precision].map(|share| format!("{share:.3}")),
         None => ["-", "-"].map(str::to_owned),
     };
-    for trial in &learned.trials {
+    for trial in &learned.evaluations {
         table.row(
             [name(trial.method()).to_owned()]
                 .into_iter()

@@ -199,7 +199,7 @@ fn cluster_table(listed: &ListModelsResponse, collections: &[Collection]) -> Str
     let mut table = Table::new(&["name", "vector space", ">dimension", "used by"]);
     for model in &listed.models {
         let space = model.vector_space.clone().unwrap_or_default();
-        let uses = |collection: &&Collection| collection.vectors.iter().any(|vector| vector.model == model.name);
+        let uses = |collection: &&Collection| collection.fields.iter().any(|field| field.model == model.name);
         let users = collections.iter().filter(uses).map(|collection| collection.name.as_str());
         let users: Vec<_> = users.chain((model.name == listed.default_model).then_some("new collections")).collect();
         table.row([model.name.clone(), space.id, space.dimension.to_string(), users.join(", ")]);

@@ -84,7 +84,7 @@ const PLACE: &str = "place.latitude";
 pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> {
     match &filter.condition {
         Some(Condition::Equals(c)) => vec![(&c.attribute, c.value.as_ref())],
-        Some(Condition::IsIn(c)) => vec![(&c.attribute, c.values.first())],
+        Some(Condition::In(c)) => vec![(&c.attribute, c.values.first())],
         Some(Condition::Range(c)) => match (&c.lower, &c.upper) {
             (Some(Lower::GreaterThan(value) | Lower::AtLeast(value)), _)
             | (_, Some(Upper::LessThan(value) | Upper::AtMost(value))) => vec![(&c.attribute, Some(value))],
@@ -94,13 +94,13 @@ pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> 
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(compared).collect(),
         // A place that is not kept has an explanation of its own.
         Some(Condition::Within(c)) if c.attribute == "place" => vec![(PLACE, None)],
-        Some(Condition::Negation(_) | Condition::Text(_) | Condition::Within(_)) | None => vec![],
+        Some(Condition::Not(_) | Condition::Text(_) | Condition::Within(_)) | None => vec![],
     }
 }
 
 fn no_such_attribute(attribute: &str, others: &[Image]) -> String {
     if attribute == PLACE {
-        return "No image has a place. Places are only kept after `omma collection update --keep-places`.".to_owned();
+        return "No image has a place. Places are only kept after `omma collection update --keep-gps`.".to_owned();
     }
     let all = others.iter().flat_map(|image| image.attributes.keys().chain(image.file_attributes.keys()));
     let mut names: Vec<&str> = all.map(String::as_str).collect();

@@ -31,9 +31,9 @@ pub(crate) struct RecommendArgs {
     dislikes_file: Option<PathBuf>,
     #[command(flatten)]
     within: InCollection,
-    /// The collection's model or vector to compare; its default if left out.
-    #[arg(long = "model", visible_alias = "vector", value_name = "NAME")]
-    vector: Option<String>,
+    /// The collection's model or field to compare; its default if left out.
+    #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
+    field: Option<String>,
     /// Number of hits.
     #[arg(short, long, alias = "limit", default_value_t = DEFAULT_K, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_K)))]
     k: u32,
@@ -55,9 +55,9 @@ pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), Cl
         dislikes: with_lines(args.dislikes, args.dislikes_file.as_deref()).await?,
         k: args.k,
         filter: args.filter,
-        vector: args.vector.unwrap_or_default(),
+        field: args.field.unwrap_or_default(),
         diversity: args.diverse,
-        distinct: args.distinct,
+        collapse_duplicates: args.distinct,
         include_attributes: true,
         ..RecommendRequest::default()
     };
@@ -84,11 +84,8 @@ fn human(answer: &RecommendResponse) -> String {
     }
     if let Some(first) = answer.unknown_ids.first() {
         let unknown = count(answer.unknown_ids.len() as u64, "id", "ids");
-        out += &format!("\nIgnored {unknown} of no image that {} has seen, such as {first}.\n", answer.vector);
+        out += &format!("\nIgnored {unknown} of no image that {} has seen, such as {first}.\n", answer.field);
     }
-    if answer.unseen_count > 0 {
-        let unseen = count(answer.unseen_count, "image", "images");
-        out += &format!("\nHits may be missing: {} has not seen {unseen} yet.\n", answer.vector);
-    }
+    out += &super::search::missing(&answer.missing_counts);
     out
 }

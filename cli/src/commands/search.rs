@@ -1,13 +1,13 @@
 //! `omma search`: finds similar images.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use omma_client::proto::query::Target;
-use omma_client::proto::weighted_target::Target as Part;
+use omma_client::proto::term::Target as Part;
 use omma_client::proto::{
-    BoundingBox, Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedVector,
+    BoundingBox, Consistency, Embedding, Filter, GroupBy, Query, SearchResponse, SearchTimings, WeightedField,
 };
 use omma_client::{SearchOptions, filter, query};
 use omma_common::boxes;
@@ -31,10 +31,10 @@ pub(crate) struct SearchArgs {
     target: TargetArgs,
     #[command(flatten)]
     within: InCollection,
-    /// The collection's model or vector to search with; its default if left out. Several give one ranking, as in
+    /// The collection's model or field to search with; its default if left out. Several give one ranking, as in
     /// "siglip2,dinov2-small:2". A weight is from 0.001 to 100, and 1 if left out.
-    #[arg(long = "model", visible_alias = "vector", value_name = "NAME[:WEIGHT]", value_delimiter = ',', value_parser = weighted)]
-    vectors: Vec<WeightedVector>,
+    #[arg(long = "model", visible_alias = "field", value_name = "NAME[:WEIGHT]", value_delimiter = ',', value_parser = weighted)]
+    fields: Vec<WeightedField>,
     /// Search for only this part of the picture or stored image, in fractions of its width and height: 0.5,0,0.5,0.5 is its
     /// top right quarter.
     #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = crop)]
@@ -74,9 +74,9 @@ pub(crate) struct SearchArgs {
     /// Also find the duplicates that are hidden.
     #[arg(long)]
     hidden: bool,
-    /// Return the copies of one picture or stored image, and say what kind each is. A second look at the pictures decides,
+    /// Return the copies of one picture or stored image, and say what kind each is. A comparison of the pictures decides,
     /// not the score.
-    #[arg(long, conflicts_with_all = ["vectors", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
+    #[arg(long, conflicts_with_all = ["fields", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
                                       "distinct", "diverse", "filter", "consistency", "allow_partial", "crop", "without_regions"])]
     copies: bool,
     /// Only images whose attributes satisfy this filter, such as "colour = 'red' and price < 10"; see below.
@@ -143,10 +143,10 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     let mut parts = read_parts(args.target).await?;
     fit(&mut parts, Limits::default()).await;
     if args.copies {
-        return duplicates::search_copies(context, &args.within.collection, parts).await;
+        return duplicates::search_duplicates(context, &args.within.collection, parts).await;
     }
     let mut query = Query {
-        distinct: args.distinct,
+        collapse_duplicates: args.distinct,
         include_hidden: args.hidden,
         without_regions: args.without_regions,
         min_score: args.min_score,
@@ -154,7 +154,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         accuracy: args.accuracy,
         diversity: args.diverse,
         filter: args.filter,
-        vectors: args.vectors,
+        fields: args.fields,
         group_by: args.group_by.map(|attribute| GroupBy { attribute, max_hits: args.group_size }),
         ..target(parts.clone(), args.crop, args.k)?
     };
@@ -167,7 +167,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         && error.reason() == Some(Reason::PictureTooLarge)
     {
         fit(&mut parts, Limits::from_errors(std::iter::once(error))).await;
-        query.target = target(parts, args.crop, args.k)?.target;
+        Query { target: query.target, terms: query.terms, .. } = target(parts, args.crop, args.k)?;
         answer = omma.search(collection, query.clone(), &options).await;
     }
     let answer = answer?;
@@ -196,11 +196,11 @@ fn target(parts: Vec<(Part, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<
     let is_cropped =
         |(part, weight): &(Part, f32)| *weight > 0.0 && matches!(part, Part::Picture(_) | Part::ImageId(_));
     let positions: Vec<_> = (0..parts.len()).filter(|at| is_cropped(&parts[*at])).collect();
-    let mut query = query::mixture(parts, k);
-    match (&mut query.target, &positions[..]) {
+    let mut query = query::terms(parts, k);
+    match &positions[..] {
         _ if crop.is_none() => {}
-        (Some(Target::Mixture(mixture)), [only]) => mixture.parts[*only].r#box = crop,
-        (_, [_]) => query.r#box = crop,
+        [only] if !query.terms.is_empty() => query.terms[*only].r#box = crop,
+        [_] => query.r#box = crop,
         _ => return Err(CliError::Usage("--box needs exactly one picture or --id".into())),
     }
     Ok(query)
@@ -252,11 +252,11 @@ fn parse_embedding(text: &str, path: &Path) -> Result<Vec<f32>, CliError> {
 }
 
 /// Reads `NAME` or `NAME:WEIGHT`.
-pub(crate) fn weighted(text: &str) -> Result<WeightedVector, String> {
+pub(crate) fn weighted(text: &str) -> Result<WeightedField, String> {
     let (name, weight) = text.split_once(':').map_or((text, None), |(name, weight)| (name, Some(weight)));
     check_collection_name(name).map_err(|problem| format!("the name {problem}"))?;
     let weight = weight.map(number(0.001, 100.0)).transpose().map_err(|problem| format!("the weight {problem}"))?;
-    Ok(WeightedVector { name: name.to_owned(), weight })
+    Ok(WeightedField { name: name.to_owned(), weight })
 }
 
 pub(crate) fn number(least: f32, most: f32) -> impl Fn(&str) -> Result<f32, String> + Clone {
@@ -273,18 +273,7 @@ fn human(collection: &str, answer: &SearchResponse, found: String) -> String {
         let advice = SENTENCES_ADVICE.replace("COLLECTION", collection);
         out.push_str(&format!("\nUnknown words, ignored: {}.\n{advice}.\n", answer.unknown_words.join(", ")));
     }
-    if answer.unseen_count > 0 {
-        let (unseen, models) = (count(answer.unseen_count, "image", "images"), answer.vectors.join(" or "));
-        out.push_str(&format!(
-            "\nHits may be missing: {models} has not seen {unseen} yet. `omma jobs` shows whether a job follows.\n"
-        ));
-    }
-    if answer.without_regions_count > answer.unseen_count {
-        let lacking = count(answer.without_regions_count, "image has", "images have");
-        out.push_str(&format!(
-            "\nHits may be missing: {lacking} no regions yet. `omma jobs` shows whether a job follows.\n"
-        ));
-    }
+    out.push_str(&missing(&answer.missing_counts));
     if let Some(timings) = &answer.timings {
         out.push_str(&format!("\n{}\n", where_time_went(timings)));
     }
@@ -311,11 +300,20 @@ pub(crate) fn where_time_went(t: &SearchTimings) -> String {
     let of_encode = [step("decode", &t.decode), step("wait", &t.encode_queue), step("model", &t.inference)];
     let encode = step("encode", &t.encode).map(|text| text + &list(&of_encode, " (", ")"));
     let steps = list(
-        &[encode, step("shard groups", &t.fan_out), step("merge", &t.merge), step("second look", &t.second_look)],
+        &[encode, step("shard groups", &t.fan_out), step("merge", &t.merge), step("verification", &t.rerank)],
         ": ",
         "",
     );
     format!("Took {}{steps}.", duration(proto_duration(t.total.as_ref())))
+}
+
+/// A warning for each field that images lack.
+pub(super) fn missing(counts: &BTreeMap<String, u64>) -> String {
+    let warning = |(field, images): (&String, &u64)| {
+        let images = count(*images, "image", "images");
+        format!("\nHits may be missing: {field} has not seen {images} yet. `omma jobs` shows whether a job follows.\n")
+    };
+    counts.iter().map(warning).collect()
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     context.output.result(|| serde_json::json!(status), || human(&status) + &collections)
 }
 
-/// The vectors of the first collections, as far as the cluster tells them in time.
+/// The fields of the first collections, as far as the cluster tells them in time.
 async fn collections(omma: &Omma) -> String {
     let mut listed = omma.list_collections().await.unwrap_or_default();
     let more = if listed.len() > COLLECTIONS { "`omma collection list` shows all collections.\n" } else { "" };

@@ -59,9 +59,9 @@ pub(crate) struct CreateArgs {
     /// Only this part of the picture or stored image; see `omma search --help`.
     #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = crop)]
     crop: Option<BoundingBox>,
-    /// The collection's model or vector to compare; as for a search if left out.
-    #[arg(long = "model", visible_alias = "vector", value_name = "NAME")]
-    vector: Option<String>,
+    /// The collection's model or field to compare; as for a search if left out.
+    #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
+    field: Option<String>,
     /// Only images whose attributes satisfy this filter.
     #[arg(long = "where", value_name = "FILTER", value_parser = |text: &str| filter::parse(text).map(|_| text.to_owned()))]
     filter: Option<String>,
@@ -127,12 +127,12 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
     };
     Ok(CreateSubscriptionRequest {
         collection: args.subscription.within.collection,
-        name: args.subscription.name,
+        subscription: args.subscription.name,
         picture,
         text: args.text.unwrap_or_default(),
         image_id: args.id.unwrap_or_default(),
         r#box: args.crop,
-        vector: args.vector.unwrap_or_default(),
+        field: args.field.unwrap_or_default(),
         filter: args.filter.map(|text| Filter { condition: Some(Condition::Text(text)) }),
         min_score: args.min_score,
         min_relevance: args.min_relevance,
@@ -142,7 +142,7 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
 }
 
 fn table(all: &[Subscription]) -> String {
-    let mut table = Table::new(&["subscription", "watches for", "vector", ">min score", "kept", "where"]);
+    let mut table = Table::new(&["subscription", "watches for", "field", ">min score", "kept", "where"]);
     for one in all {
         let target = match (one.text.as_str(), one.image_id.as_str()) {
             ("", "") => "a picture".to_owned(),
@@ -151,7 +151,7 @@ fn table(all: &[Subscription]) -> String {
         };
         let kept = humantime::format_duration(proto_duration(one.retention.as_ref())).to_string();
         let filter = json!(one.filter).as_str().unwrap_or_default().to_owned();
-        table.row([one.name.clone(), target, one.vector.clone(), format!("{:.3}", one.min_score), kept, filter]);
+        table.row([one.name.clone(), target, one.field.clone(), format!("{:.3}", one.min_score), kept, filter]);
     }
     table.render()
 }

@@ -1,6 +1,6 @@
 //! Stores altered copies among the pictures, and lets the cluster find them.
 
-use omma_client::proto::{CopyKind, DuplicateGroup};
+use omma_client::proto::{DuplicateGroup, DuplicateKind};
 use omma_client::{Omma, image_from_picture};
 use omma_sync::PictureFile;
 
@@ -28,7 +28,7 @@ pub(super) async fn find(
         pairs.push([id, stored[at].id.clone()]);
     }
     omma.wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {}).await?;
-    let groups = groups_of(omma, collection, CopyKind::Unspecified).await?;
+    let groups = groups_of(omma, collection, DuplicateKind::Unspecified).await?;
     let has = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
     let found = pairs.iter().filter(|pair| groups.iter().any(|group| pair.iter().all(|id| has(group, id)))).count();
     let sentence = format!(

@@ -16,9 +16,14 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use attributes::attributes;
 use clap::Args;
+use cluster::{Cluster, GROUPS, NODES, is_ready};
 use omma_common::shutdown::Shutdown;
 use omma_sync::{AttributesById, Failure, PictureFile, Tally, list_pictures};
+use outage::outage;
+use searching::search_duplicates;
+use sentences::{OF_EVERYDAY, OF_SAMPLES, search_sentences};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -29,11 +34,6 @@ use crate::progress;
 use crate::samples::{Pictures, samples};
 use crate::sheet::Sheet;
 use crate::text::{count, duration};
-use attributes::attributes;
-use cluster::{Cluster, GROUPS, NODES, is_ready};
-use outage::outage;
-use searching::search_copies;
-use sentences::{OF_EVERYDAY, OF_SAMPLES, search_sentences};
 
 const COLLECTION: &str = "photos";
 /// Longest time until a new cluster answers. Most of it is for loading the model.
@@ -118,7 +118,7 @@ async fn story(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDir), 
         (true, false) => OF_EVERYDAY,
     };
     let described = search_sentences(&cluster.omma, COLLECTION, sentences, &stored, output).await?;
-    let searched = search_copies(&cluster.omma, COLLECTION, &stored, output).await?;
+    let searched = search_duplicates(&cluster.omma, COLLECTION, &stored, output).await?;
     let found = format!("{} of {}", searched.first, searched.rows.len());
     let verdict = format!("{found} altered copies were found at rank 1.");
     output.say(format!("\n{verdict}"))?;

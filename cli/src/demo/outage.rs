@@ -69,9 +69,9 @@ pub(super) async fn outage(
 ) -> Result<Outage, CliError> {
     let (before, _) = cluster.wait_until("the cluster is whole", ELECTION_BOUND, is_ready).await?;
     let victim = choose_victim(&before).ok_or_else(|| CliError::Failed("no shard node answers".into()))?;
-    let options = ReadOptions { include_embedding: true, ..ReadOptions::default() };
+    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
     let image = cluster.omma.get_image(collection, &known.id, &options).await?;
-    let vector = image.embedding.map(|e| e.values).unwrap_or_default();
+    let vector = image.embeddings.into_values().next().map(|e| e.values).unwrap_or_default();
     let seen = kill(cluster, collection, &victim, vector, held_back, output).await?;
     let sentences = seen.sentences();
     output.say(sentences.join("\n"))?;

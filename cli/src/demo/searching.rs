@@ -24,7 +24,7 @@ pub(super) struct Searched {
 }
 
 /// Searches with one altered copy of each kind, each of another stored picture, and prints the hits.
-pub(super) async fn search_copies(
+pub(super) async fn search_duplicates(
     omma: &Omma,
     collection: &str,
     stored: &[PictureFile],

@@ -10,8 +10,12 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use measure::Labels;
+use models::Combination;
 use omma_common::limits::MAX_K;
 use omma_sync::read_column;
+use report::{as_json, as_tables};
+use run::{Outcome, Variant};
 use serde_json::json;
 
 use crate::args::InCollection;
@@ -20,10 +24,6 @@ use crate::commands::search::number;
 use crate::exit::{CliError, blocking};
 use crate::output::note;
 use crate::text::count;
-use measure::Labels;
-use models::Combination;
-use report::{as_json, as_tables};
-use run::{Outcome, Variant};
 
 /// Names of the column with the class. The first existing one is used.
 const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];
@@ -121,9 +121,9 @@ async fn sides(context: &Context, args: &EvalArgs) -> Result<Vec<Variant>, CliEr
     let found = own.omma.get_collection(collection).await?;
     let (chosen, warnings) = models::choose(&found, !has_rival, &args.combinations).map_err(CliError::Usage)?;
     warnings.iter().for_each(|warning| note(format!("omma: {warning}")));
-    let with = |Combination { name, vectors }| {
+    let with = |Combination { name, fields }| {
         let name = if has_rival { format!("{}: {name}", own.name) } else { name };
-        Variant { name, vectors, ..own.clone() }
+        Variant { name, fields, ..own.clone() }
     };
     let mut sides = if chosen.len() > 1 { chosen.into_iter().map(with).collect() } else { vec![own.clone()] };
     if has_rival {
@@ -152,7 +152,7 @@ async fn side(
         omma: context.connect().await?,
         collection: collection.to_owned(),
         accuracy,
-        vectors: Vec::new(),
+        fields: Vec::new(),
         name,
     })
 }
@@ -173,7 +173,7 @@ fn by_id(named: HashMap<String, String>, prefix: &str) -> Labels {
 fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Option<&Outcome>) {
     let missing = labels.len() - outcome.images;
     if missing > 0 && before.is_none_or(|before| before.images != outcome.images) {
-        let name = if side.vectors.is_empty() { &side.name } else { &side.collection };
+        let name = if side.fields.is_empty() { &side.name } else { &side.collection };
         note(format!("omma: {name} is without {missing} of {} labelled images", labels.len()));
     }
     if outcome.alone > 0 && before.is_none_or(|before| before.alone != outcome.alone) {

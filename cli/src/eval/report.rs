@@ -1,6 +1,6 @@
 //! Formats the results of a measurement.
 
-use omma_client::proto::WeightedVector;
+use omma_client::proto::WeightedField;
 use serde_json::{Map, Value, json};
 
 use super::measure::Quality;
@@ -22,10 +22,10 @@ pub(super) fn as_json(side: &Variant, outcome: &Outcome) -> Value {
         let average_precision = judged.quality.average_precision;
         json!({ "id": judged.id, "class": judged.class, "average_precision": average_precision })
     };
-    let vector = |vector: &WeightedVector| json!({ "name": vector.name, "weight": vector.weight.unwrap_or(1.0) });
+    let field = |field: &WeightedField| json!({ "name": field.name, "weight": field.weight.unwrap_or(1.0) });
     json!({
         "collection": side.collection,
-        "vectors": side.vectors.iter().map(vector).collect::<Vec<_>>(),
+        "fields": side.fields.iter().map(field).collect::<Vec<_>>(),
         "accuracy": side.accuracy,
         "images": outcome.images,
         "all": quality(outcome.means.all()),

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use omma_client::proto::{Query, WeightedVector};
+use omma_client::proto::{Query, WeightedField};
 use omma_client::{ClientError, Omma, ReadOptions, SearchOptions, query};
 use omma_common::error::Reason;
 use omma_common::limits::{MAX_IDS, MAX_K};
@@ -23,8 +23,8 @@ pub(super) struct Variant {
     pub(super) collection: String,
     /// `accuracy` of the searches; `None` is the server's default.
     pub(super) accuracy: Option<f32>,
-    /// The vectors that searches compare; none for the collection's default.
-    pub(super) vectors: Vec<WeightedVector>,
+    /// The fields that searches compare; none for the collection's default.
+    pub(super) fields: Vec<WeightedField>,
     /// Name in the report.
     pub(super) name: String,
 }
@@ -84,7 +84,7 @@ impl Variant {
         let calls = asked.chunks(PER_CALL).map(|some| {
             let query = |(id, _): &(&String, &String)| {
                 let query = query::stored((*id).clone(), MAX_K);
-                Query { accuracy: self.accuracy, vectors: self.vectors.clone(), ..query }
+                Query { accuracy: self.accuracy, fields: self.fields.clone(), ..query }
             };
             let (queries, bar) = (some.iter().map(query).collect(), &bar);
             async move {
@@ -100,7 +100,7 @@ impl Variant {
         for ((id, class), answer) in answers.into_iter().flatten() {
             let hits = match answer {
                 Ok(answer) => answer.hits,
-                // The image was deleted after the lookup, or lacks the vector.
+                // The image was deleted after the lookup, or lacks the field.
                 Err(error) if error.reason() == Some(Reason::ImageNotFound) => continue,
                 Err(error) => return Err(error.into()),
             };

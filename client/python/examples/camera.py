@@ -19,7 +19,7 @@ def main(wanted: str, *frames: str) -> None:
             camera.put(frame, frame, until=datetime.now(UTC) + timedelta(days=1))
         # Another program would leave out `wait`, and get each event within a second of its frame.
         for event in camera.subscriptions.events("wanted", wait=False):
-            print(f"{event.id} at {event.time:%H:%M:%S}")
+            print(f"{event.image_id} at {event.time:%H:%M:%S}")
 
 
 if __name__ == "__main__":

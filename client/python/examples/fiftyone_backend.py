@@ -112,9 +112,9 @@ class OmmaSimilarityIndex(SimilarityIndex):
         """Returns embeddings of shape (count, dimension), sample ids, and label ids if the index is for patches."""
         patches = self.config.patches_field is not None
         if label_ids is None and sample_ids is not None and patches:
-            found = list(self._images.list(_one_of("sample", sample_ids), embedding=True))
+            found = list(self._images.list(_one_of("sample", sample_ids), embeddings=True))
         elif label_ids is None and sample_ids is None:
-            found = list(self._images.list(embedding=True))
+            found = list(self._images.list(embeddings=True))
         else:
             found = self._stored([str(i) for i in (sample_ids if label_ids is None else label_ids)], allow_missing)
         labels = np.array([image.id for image in found]) if patches else None
@@ -125,7 +125,7 @@ class OmmaSimilarityIndex(SimilarityIndex):
         self._db.delete_collection(self._images.name)
 
     def _stored(self, ids: list[str], allow_missing: bool) -> list[omma.Image]:
-        found = self._images.get_many(ids, embedding=True)
+        found = self._images.get_many(ids, embeddings=True)
         if len(found) < len(ids) and not allow_missing:
             raise ValueError(f"{len(ids) - len(found)} ids are not in the index")
         return found
@@ -161,7 +161,7 @@ class OmmaSimilarityIndex(SimilarityIndex):
             return self._images.search(vector, k=k)
         wanted = [str(i) for i in (self.current_sample_ids if self.config.patches_field is None else self.current_label_ids)]
         if len(wanted) <= MOST_HITS:
-            return self._images.search(vector, k=k, where=_one_of("key", wanted))
+            return self._images.search(vector, k=k, filter=_one_of("key", wanted))
         # The view is too large for a filter, so the hits are filtered here.
         inside = {*wanted}
         return [hit for hit in self._images.search(vector, k=MOST_HITS) if hit.id in inside][:k]

@@ -14,7 +14,7 @@ def main(folder: str, *favourites: str) -> None:
         photos = db.collection("library", create=True)
         photos.ingest(folder)
         photos.duplicates.find()
-        print(photos.recommend(favourites, k=12, distinct=True, diversity=0.5))
+        print(photos.recommend(favourites, k=12, collapse_duplicates=True, diversity=0.5))
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ def mislabelled(images: omma.Collection, label: str = "label", neighbours: int =
     """Returns the id, the label, and the most frequent label of the neighbours of each suspicious image."""
     found = []
     stored = list(images.list())
-    for image, hits in zip(stored, images.search_many(({"like": i.id} for i in stored), k=neighbours), strict=True):
+    for image, hits in zip(stored, images.search_many(({"image_id": i.id} for i in stored), k=neighbours), strict=True):
         [(usual, count)] = Counter(str(hit[label]) for hit in hits).most_common(1)
         if usual != image[label] and count > neighbours / 2:
             found.append((image.id, str(image[label]), usual))

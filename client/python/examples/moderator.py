@@ -14,8 +14,8 @@ def main(folder: str, *uploads: str) -> None:
         known = db.collection("known", create=True)
         known.ingest(folder)
         for upload in uploads:
-            # A high score is no proof, but a second look at the pixels is. Nothing is stored.
-            copies = [copy for copy in known.duplicates.copies_of(upload) if copy.kind != "another_shot"]
+            # A high score is no proof, but a comparison of the pixels is. Nothing is stored.
+            copies = [copy for copy in known.duplicates.search(upload) if copy.kind != "another_shot"]
             print(f"{upload}: " + (f"hold back, {copies[0].kind} {copies[0].id}" if copies else "not known"))
 
 

@@ -16,7 +16,7 @@ def main(folder: str, *liked: str) -> None:
         shop.ingest(folder, attributes=lambda id: {"product": id.partition("/")[0]})
         print(shop.learn("product"))
         for hit in shop.recommend(liked, k=5):
-            print(f"{hit['product']}, because of {hit.because_of}")
+            print(f"{hit['product']}, because of {hit.seed_id}")
 
 
 if __name__ == "__main__":

@@ -15,17 +15,17 @@ methods to store and search pictures. `omma.aio` is the asynchronous API.
 from importlib.metadata import PackageNotFoundError, version
 
 from omma import aio, errors, results
-from omma._filters import Where
+from omma._filters import Filter
 from omma._pictures import Picture
-from omma._queries import Models, Part, Query
+from omma._queries import Fields, Query, Term
 from omma._settings import Consistency
 from omma._sources import Source
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
-from omma._sync._duplicates import CopiesIn, Duplicates
+from omma._sync._duplicates import Comparison, Duplicates
+from omma._sync._fields import CollectionFields
 from omma._sync._jobs import Jobs
 from omma._sync._learning import CollectionLearning
-from omma._sync._models import CollectionModels
 from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import OmmaError
@@ -40,27 +40,27 @@ except PackageNotFoundError:
 __all__ = [
     "Client",
     "Collection",
+    "CollectionFields",
     "CollectionLearning",
-    "CollectionModels",
     "CollectionWrites",
+    "Comparison",
     "Consistency",
-    "CopiesIn",
     "Duplicates",
+    "Fields",
+    "Filter",
     "Hit",
     "Hits",
     "Image",
     "Images",
     "Job",
     "Jobs",
-    "Models",
     "OmmaError",
-    "Part",
     "Picture",
     "Query",
     "Report",
     "Source",
     "Subscriptions",
-    "Where",
+    "Term",
     "aio",
     "connect",
     "errors",

@@ -58,11 +58,15 @@ class Export:
         self._kinds: dict[str, set[str]] = defaultdict(set)
         # Attributes with times that need nanoseconds. Others get microseconds, which reach beyond the year 2262.
         self._fine_times: set[str] = set()
+        self._unnamed = ""
 
-    def add(self, page: pb.ListImagesResponse, learned: set[str]) -> None:
-        """Keeps a page, and notes which columns it needs. Nobody may send the embeddings of `learned` models."""
+    def add(self, page: pb.ListImagesResponse, unnamed: str, learned: set[str]) -> None:
+        """Keeps a page, and notes which columns it needs. The column `embedding` is for the field `unnamed`. Nobody may send
+        the embeddings of `learned` fields.
+        """
+        self._unnamed = unnamed
         for image in page.images:
-            self._models.update(image.embeddings.keys() - learned)
+            self._models.update(image.embeddings.keys() - learned - {unnamed})
             for name, value in _attributes(image).items():
                 self._kinds[name].add(value.WhichOneof("kind") or "string_value")
                 if value.timestamp_value.nanos % 1000:
@@ -117,7 +121,7 @@ class Export:
 
     def _table(self, images: Sequence[pb.Image], columns: list[tuple[Any, str, str]]) -> Any:
         ids = pa.array([image.id for image in images], pa.string())
-        table = pa.table({"id": ids, "embedding": _vectors([image.embedding for image in images])})
+        table = pa.table({"id": ids, "embedding": _vectors([image.embeddings.get(self._unnamed) for image in images])})
         if models := sorted(self._models):
             parts = [_vectors([image.embeddings.get(model) for image in images]) for model in models]
             table = table.append_column("embeddings", pa.StructArray.from_arrays(parts, models))

@@ -1,4 +1,4 @@
-"""Converts the argument `where` to a filter. The server parses texts."""
+"""Converts the argument `filter` to a filter. The server parses texts."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from omma import errors
 from omma._proto import api_pb2 as pb
 from omma._values import is_missing, to_proto
 
-Where: TypeAlias = str | Mapping[str, Any]
+Filter: TypeAlias = str | Mapping[str, Any]
 """A filter on attributes: a text such as `price < 10 and colour = 'red'`, or a dict.
 
 Texts support `=`, `!=`, `<`, `<=`, `>`, `>=`, `between`, `in (…)`, `exists(…)`, `and`, `or`, `not` and parentheses. Strings
@@ -21,28 +21,28 @@ A dict such as `{"colour": "red", "size": [38, 40]}` matches images that have al
 values, and None matches images without the attribute. Use a dict for values that users enter: they need no quotes."""
 
 
-def to_filter(where: Where | None) -> pb.Filter | None:
-    """Converts the argument `where`. Returns None if it matches all images. Raises InvalidArgumentError."""
-    if not where:
+def to_filter(filter: Filter | None) -> pb.Filter | None:
+    """Converts the argument `filter`. Returns None if it matches all images. Raises InvalidArgumentError."""
+    if not filter:
         return None
-    if isinstance(where, str):
-        return pb.Filter(text=where)
-    if not isinstance(where, Mapping):
+    if isinstance(filter, str):
+        return pb.Filter(text=filter)
+    if not isinstance(filter, Mapping):
         example = 'such as "price < 10", or a dict of attributes with their values'
-        raise errors.invalid_argument(f"where= must be a text, {example}; this is a {type(where).__name__}")
-    conditions = [_has_value(str(name), value) for name, value in where.items()]
+        raise errors.invalid_argument(f"filter= must be a text, {example}; this is a {type(filter).__name__}")
+    conditions = [_has_value(str(name), value) for name, value in filter.items()]
     return conditions[0] if len(conditions) == 1 else pb.Filter(all_of=pb.FilterList(filters=conditions))
 
 
 def _has_value(name: str, value: Any) -> pb.Filter:
     if is_missing(value):
-        return pb.Filter(negation=pb.Filter(exists=pb.ExistsCondition(attribute=name)))
+        return _filter("not", pb.Filter(exists=pb.ExistsCondition(attribute=name)))
     if not isinstance(value, (list, tuple, set, frozenset)):
         return _equals(name, value)
     conditions = [_equals(name, one) for one in value]
     if any(map(_is_day, value)):
         return pb.Filter(any_of=pb.FilterList(filters=conditions))
-    return pb.Filter(is_in=pb.InCondition(attribute=name, values=[one.equals.value for one in conditions]))
+    return _filter("in", pb.InCondition(attribute=name, values=[one.equals.value for one in conditions]))
 
 
 def _equals(name: str, value: Any) -> pb.Filter:
@@ -56,3 +56,8 @@ def _equals(name: str, value: Any) -> pb.Filter:
 
 def _is_day(value: Any) -> bool:
     return isinstance(value, date) and not isinstance(value, datetime)
+
+
+def _filter(condition: str, value: Any) -> pb.Filter:
+    """Creates a filter whose condition is named like a keyword of Python."""
+    return pb.Filter(**{condition: value})

@@ -20,33 +20,35 @@ QUANTIZATIONS: Mapping[Quantization, pb.Quantization] = {
 
 
 @dataclass(frozen=True)
-class Model:
-    """One of the models of a collection. Each has its own embeddings of the images: a named vector."""
+class Field:
+    """One kind of value that a collection keeps of each image, such as the embeddings of a model."""
 
     name: str
+    kind: str
+    """`vector`; `multi_vector` for regions; or `number` or `keywords`, which filters know by the field's name."""
+    source: str
+    """Who computes it: `model`, `regions`, `projection`, or another source of the cluster. `supplied`: you do."""
+    model: str
+    """The model that computes it, if one does."""
+    input: str
+    """The field whose regions or projection it has."""
     vector_space: str
-    """Ends in `-whole` if the model sees all of each picture: see `CollectionModels.add_model`."""
+    """Ends in `-whole` if the model sees all of each picture: see `CollectionFields.add_model`."""
     dimension: int
-    """Number of floats per embedding."""
-    supplied: bool
-    """Whether you run the model yourself, and send its embeddings."""
+    """Number of floats per embedding; 0 if it has none."""
     ready: bool
-    """False while images from before it was added may lack their embeddings."""
+    """False while images from before it was added may lack their values."""
     background: bool
     """Whether writes do not wait for it."""
     images: int | None
-    """Number of images that it has seen. Present with `CollectionInfo.images`."""
-    regions: bool = False
-    """Whether these are the regions of the model with the same vector space. Searches by that one compare them, too."""
-    learned_from: str = ""
-    """If `CollectionLearning.learn` has added it: the model from whose embeddings its own are derived."""
+    """Number of images that have a value. Present with `CollectionInfo.images`."""
 
     @staticmethod
-    def _from_proto(v: pb.NamedVector) -> Model:
-        space, images = v.vector_space, v.image_count if v.HasField("image_count") else None
-        ready, source = v.state == pb.VECTOR_STATE_READY, v.projection.source
-        supplied = not (v.model or source)
-        return Model(v.name, space.id, space.dimension, supplied, ready, v.background, images, v.regions, source)
+    def _from_proto(f: pb.Field) -> Field:
+        kind = {number: name.removeprefix("FIELD_KIND_").lower() for name, number in pb.FieldKind.items()}.get(f.kind, "")
+        space, images = f.vector_space, f.image_count if f.HasField("image_count") else None
+        ready = f.state == pb.FIELD_STATE_READY
+        return Field(f.name, kind, f.source, f.model, f.input, space.id, space.dimension, ready, f.background, images)
 
 
 @dataclass(frozen=True)
@@ -57,17 +59,19 @@ class CollectionInfo:
     images: int | None
     """Number of images; None in the list of all collections."""
     vector_space: str
-    """That of the default model."""
+    """That of the default field."""
     dimension: int
-    """Number of floats per embedding of the default model."""
-    models: dict[str, Model]
+    """Number of floats per embedding of the default field."""
+    fields: dict[str, Field]
     """By their names, the oldest first."""
-    default_model: str
-    """The model that searches use unless they name others."""
+    default_field: str
+    """The field that searches use unless they name others."""
+    embedding_field: str
+    """The field of embeddings that name none: the first one. Empty once that is dropped."""
     created: datetime
     thumbnails: bool
     """Whether the collection keeps thumbnails."""
-    keep_places: bool
+    keep_gps: bool
     """Whether images keep where their pictures were taken."""
     picture_url: str
     """URL of the original pictures, in which `{id}` stands for the image id. May be empty."""
@@ -86,11 +90,12 @@ class CollectionInfo:
             images=images,
             vector_space=space.id,
             dimension=space.dimension,
-            models={vector.name: Model._from_proto(vector) for vector in c.vectors},
-            default_model=c.default_vector,
+            fields={one.name: Field._from_proto(one) for one in c.fields},
+            embedding_field=c.embedding_field,
+            default_field=c.default_field,
             created=to_datetime(c.create_time),
             thumbnails=not c.without_thumbnails,
-            keep_places=c.keep_places,
+            keep_gps=c.keep_gps,
             picture_url=c.picture_url,
             expiry_attribute=c.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
@@ -147,10 +152,10 @@ class Job:
     id: int
     collection: str
     kind: str
-    """`fill_vector` computes the embeddings of a model from the thumbnails; `delete_matching` deletes by filter;
+    """`backfill` computes the values of a field from the thumbnails; `delete_matching` deletes by filter;
     `find_duplicates` puts duplicates into groups."""
-    model: str
-    """The model that the job is for; empty for other kinds than `fill_vector`."""
+    field: str
+    """The field that the job is for; empty for other kinds than `backfill`."""
     state: str
     """`running`, `paused`, `waiting`, `done` or `cancelled`. A waiting job has done all that it can for now, and goes on by
     itself: it waits for the pictures of skipped images, or follows the writes for a model in the background."""
@@ -164,15 +169,15 @@ class Job:
     """Recent images per second; 0 unless the job is running."""
     time_left: timedelta | None
     """None if there is no estimate."""
-    problem: str
+    last_error: str
     """Why the latest step failed, if it did. The job tries again."""
     created: datetime
     ended: datetime | None
 
     @property
     def _total(self) -> int:
-        # Only a job that fills a vector does not count its skipped images as done.
-        return self.done + self.remaining + (self.skipped if self.kind == "fill_vector" else 0)
+        # Only a job that backfills a field does not count its skipped images as done.
+        return self.done + self.remaining + (self.skipped if self.kind == "backfill" else 0)
 
     @property
     def progress(self) -> float:
@@ -182,14 +187,14 @@ class Job:
 
     def __repr__(self) -> str:
         work = "duplicates" if self.kind == "find_duplicates" else "deletion"
-        what = f"{self.model} for {self.collection}" if self.model else f"{work} in {self.collection}"
+        what = f"{self.field} for {self.collection}" if self.field else f"{work} in {self.collection}"
         facts = [
             self.state,
             f"{self.done:,} of {self._total:,} images",
             f"{self.rate:.0f}/s" if self.rate else "",
             f"{timedelta(seconds=round(self.time_left.total_seconds()))} left" if self.time_left else "",
             f"{self.skipped:,} skipped" if self.skipped else "",
-            self.problem,
+            self.last_error,
         ]
         return f"job {self.id}, {what}: {', '.join(filter(None, facts))}"
 
@@ -201,14 +206,14 @@ class Job:
             id=job.job_id,
             collection=job.collection,
             kind=kinds.get(job.kind, "unspecified"),
-            model=job.vector,
+            field=job.field,
             state=states.get(job.state, "unspecified"),
             done=job.done_count,
             remaining=job.remaining_count,
             skipped=job.skipped_count,
             rate=job.images_per_second,
             time_left=job.time_left.ToTimedelta() if job.HasField("time_left") else None,
-            problem=job.problem,
+            last_error=job.last_error,
             created=to_datetime(job.create_time),
             ended=to_datetime(job.end_time) if job.HasField("end_time") else None,
         )

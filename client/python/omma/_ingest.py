@@ -27,7 +27,7 @@ from omma._session import Session
 from omma._settings import Settings
 from omma._sync._connection import Connection
 from omma._window import Entry, Window
-from omma.results import EFFECTS, Copy, Failure, Report
+from omma.results import EFFECTS, Duplicate, Failure, Report
 
 _Response = TypeVar("_Response", bound=Message)
 
@@ -59,7 +59,7 @@ class Ingest:
         replace_attributes: bool,
         replace: bool = False,
         reencode: bool = False,
-        find_copies: bool = False,
+        find_duplicates: bool = False,
         progress: bool | None,
     ) -> None:
         if not (attributes is None or callable(attributes)):
@@ -68,7 +68,7 @@ class Ingest:
         self._connection, self._session, self._collection = Connection(settings, session), session, collection
         self._server = settings.server
         self._source, self._prefix, self._attributes = _sources.open_source(source), prefix, attributes
-        self._replace_attributes, self._reencode, self._find_copies = replace_attributes, reencode, find_copies
+        self._replace_attributes, self._reencode, self._find_copies = replace_attributes, reencode, find_duplicates
         self._may_replace = replace or not self._source.has_made_ids
         self._report = Report(skipped=self._source.skipped)
         self._progress, self._describe = ProgressLine(progress), partial(ingest_line, self._report, self._source.total)
@@ -95,7 +95,7 @@ class Ingest:
             for thread in threads:
                 thread.start()
             # The ingest stays with this collection, whatever happens to an alias.
-            request = pb.GetCollectionRequest(name=self._collection)
+            request = pb.GetCollectionRequest(collection=self._collection)
             found = self._ask("CollectionService/GetCollection", request, pb.GetCollectionResponse, MAX_FIRST_OUTAGE)
             self._collection = found.collection.name
             for item in self._source.items:
@@ -146,7 +146,7 @@ class Ingest:
             more = self._attributes(item.id) if self._attributes else None
             named = {"embeddings": item.embeddings} if item.embeddings else None
             image = _pictures.new_image(image_id, item.picture, named, item.attributes, more)
-            image.reencode, image.find_copies = self._reencode, self._find_copies
+            image.reencode, image.find_duplicates = self._reencode, self._find_copies
         except ValueError as error:
             # InvalidArgumentError is a ValueError, too. protobuf raises others for ids that are not valid UTF-8.
             return self._add_failure(image_id.encode(errors="replace").decode(), error)
@@ -339,6 +339,8 @@ class Ingest:
             else:
                 effect = EFFECTS[response.result.effect]
                 setattr(self._report, effect, getattr(self._report, effect) + 1)
-                if response.result.copies:
-                    self._report.copies[response.result.id] = [Copy._from_proto(copy) for copy in response.result.copies]
+                if response.result.duplicates:
+                    self._report.duplicates[response.result.id] = [
+                        Duplicate._from_proto(copy) for copy in response.result.duplicates
+                    ]
             self._remove(entry)

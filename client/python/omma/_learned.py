@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
@@ -22,7 +23,7 @@ _METHODS: Mapping[int, Method] = {pb.LEARNING_METHOD_WHITENING: "whitening", pb.
 class Quality:
     """How well searches by an image find the others of its class, from 0 to 1."""
 
-    precision: float
+    precision_at_1: float
     """The share of searches whose first hit is right."""
     mean_average_precision: float
 
@@ -31,8 +32,8 @@ class Quality:
 class Learned:
     """The outcome of `CollectionLearning.learn`."""
 
-    model: str
-    """The name of the model that was added. Empty if no method is better, or for a dry run."""
+    field: str
+    """The name of the field that was added. Empty if no method is better, or for a dry run."""
     method: Method
     """The best method."""
     known_classes: dict[Method, Quality]
@@ -43,23 +44,23 @@ class Learned:
     """Number of images that it has learned from: at most 20,000."""
     classes: int
     job_id: int | None
-    """The job that fills the model."""
+    """The job that backfills the field."""
 
     def __repr__(self) -> str:
-        lines = [f"learned from {self.images:,} images in {self.classes:,} classes; added {self.model or 'nothing'}"]
+        lines = [f"learned from {self.images:,} images in {self.classes:,} classes; added {self.field or 'nothing'}"]
         for name, trials in (("known", self.known_classes), ("new", self.new_classes)):
             figures = ", ".join(f"{method} {quality.mean_average_precision:.3f}" for method, quality in trials.items())
             lines += [f"  mean average precision on {name} classes: {figures}"] if trials else []
         return "\n".join(lines)
 
     @staticmethod
-    def _from_proto(answer: pb.LearnVectorResponse) -> Learned:
+    def _from_proto(answer: pb.LearnProjectionResponse) -> Learned:
         def qualities(name: Literal["known_classes", "new_classes"]) -> dict[Method, Quality]:
-            found = {_METHODS.get(t.method, "none"): getattr(t, name) for t in answer.trials if t.HasField(name)}
-            return {method: Quality(own.precision, own.mean_average_precision) for method, own in found.items()}
+            found = {_METHODS.get(t.method, "none"): getattr(t, name) for t in answer.evaluations if t.HasField(name)}
+            return {method: Quality(own.precision_at_1, own.mean_average_precision) for method, own in found.items()}
 
         method, known, new = _METHODS.get(answer.method, "none"), qualities("known_classes"), qualities("new_classes")
-        return Learned(answer.vector, method, known, new, answer.image_count, answer.class_count, answer.job_id or None)
+        return Learned(answer.field, method, known, new, answer.image_count, answer.class_count, answer.job_id or None)
 
 
 @dataclass(frozen=True)
@@ -69,9 +70,9 @@ class Subscription:
     name: str
     text: str
     """The words that it watches for, if it does."""
-    like: str
+    image_id: str
     """The id of the image that it watches for, if it does."""
-    model: str
+    field: str
     min_score: float
     """Images with this score or a higher one match."""
     keep: timedelta
@@ -81,24 +82,24 @@ class Subscription:
     @staticmethod
     def _from_proto(s: pb.Subscription) -> Subscription:
         keep, created = s.retention.ToTimedelta(), to_datetime(s.create_time)
-        return Subscription(s.name, s.text, s.image_id, s.vector, s.min_score, keep, created)
+        return Subscription(s.name, s.text, s.image_id, s.field, s.min_score, keep, created)
 
 
 @dataclass(frozen=True)
 class Event:
     """An image that matched a subscription when it was stored. It may have been changed or deleted since."""
 
-    id: str
+    image_id: str
     score: float
     box: Box | None
     """See `Hit.box`."""
     time: datetime
     """When it was stored, by the clock of a server."""
-    cursor: str = field(repr=False)
+    cursor: str = dataclasses.field(repr=False)
     """Pass it to `Subscriptions.events` to go on after this event."""
     after_gap: bool = False
     """Whether events before this one were no longer kept when the reader came for them."""
 
     @staticmethod
     def _from_proto(event: pb.Event, after_gap: bool) -> Event:
-        return Event(event.id, event.score, box_of(event), to_datetime(event.time), event.cursor, after_gap)
+        return Event(event.image_id, event.score, box_of(event), to_datetime(event.time), event.cursor, after_gap)

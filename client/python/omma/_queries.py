@@ -8,7 +8,7 @@ from itertools import chain
 from typing import Any, Literal, TypeAlias, TypedDict
 
 from omma._boxes import to_box
-from omma._filters import Where, to_filter
+from omma._filters import Filter, to_filter
 from omma._pictures import Picture, to_content
 from omma._proto import api_pb2 as pb
 from omma._values import check_ids, check_number, check_text
@@ -19,29 +19,31 @@ from omma.results import Hit, Image
 _LESS_WEIGHT = -0.5
 _MAX_QUERIES = 64
 _MAX_BATCH_BYTES = 24 << 20
-_TARGETS = ("picture", "embedding", "like", "text")
+_TARGETS = ("picture", "embedding", "image_id", "text")
 
 
-Models: TypeAlias = str | Iterable[str] | Mapping[str, float]
-"""The models that a search compares: a name, several names, or names with weights from 0.001 to 100. Several models give one
+Fields: TypeAlias = str | Iterable[str] | Mapping[str, float]
+"""The fields that a search compares: a name, several names, or names with weights from 0.001 to 100. Several fields give one
 ranking."""
 
 
-class Part(TypedDict, total=False):
-    """One part of a query: exactly one of `picture`, `embedding`, `like` and `text`, and optionally a weight and a box."""
+class Term(TypedDict, total=False):
+    """One term of a query: exactly one of `picture`, `embedding`, `image_id` and `text`, and optionally a weight and a
+    box.
+    """
 
     picture: Picture
     """A picture or an embedding."""
     embedding: Any
     """As many floats as the vector space has dimensions."""
-    like: str
+    image_id: str
     """The id of a stored image."""
     text: str
     """Words, such as `a red bicycle`."""
     weight: float
     """-100 to 100, but not 0. A negative weight searches for the opposite. Default: 1."""
     box: Iterable[float] | None
-    """Only this part of `picture` or `like`: (left, top, width, height) in fractions from 0 to 1."""
+    """Only this part of `picture` or `image_id`: (left, top, width, height) in fractions from 0 to 1."""
 
 
 class Query(TypedDict, total=False):
@@ -51,22 +53,22 @@ class Query(TypedDict, total=False):
 
     picture: Picture
     embedding: Any
-    like: str
+    image_id: str
     text: str
     box: Iterable[float] | None
     more: Iterable[str]
     less: Iterable[str]
-    parts: Iterable[Part | Mapping[str, Any]]
-    model: Models
+    terms: Iterable[Term | Mapping[str, Any]]
+    fields: Fields
     k: int
-    where: Where
+    filter: Filter
     min_score: float
     min_relevance: float
     group_by: str
     group_size: int
-    distinct: bool
+    collapse_duplicates: bool
     diversity: float
-    hidden: bool
+    include_hidden: bool
     without_regions: bool
     accuracy: float
 
@@ -89,22 +91,22 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
         k=check_number("k", options.get("k", 10), 1000),
         min_score=options.get("min_score"),
         min_relevance=options.get("min_relevance"),
-        filter=to_filter(options.get("where")),
+        filter=to_filter(options.get("filter")),
         group_by=pb.GroupBy(attribute=group_by, max_hits=check_number("group_size", options.get("group_size", 1), 1000))
         if group_by
         else None,
-        distinct=bool(options.get("distinct")),
+        collapse_duplicates=bool(options.get("collapse_duplicates")),
         diversity=options.get("diversity"),
-        include_hidden=bool(options.get("hidden")),
+        include_hidden=bool(options.get("include_hidden")),
         without_regions=bool(options.get("without_regions")),
         accuracy=options.get("accuracy"),
-        vectors=_to_vectors(options.get("model", ())),
+        fields=_to_fields(options.get("fields", ())),
     )
-    targets = [_to_target(part) for part in _collect_parts(options)]
+    targets = [_to_target(part) for part in _collect_terms(options)]
     if not targets:
-        raise invalid_argument("the query is empty: pass a picture, like=, text=, embedding=, more= or parts=")
+        raise invalid_argument("the query is empty: pass a picture, image_id=, text=, embedding=, more= or terms=")
     if len(targets) > 1 or targets[0].weight != 1:
-        query.mixture.CopyFrom(pb.Mixture(parts=targets))
+        query.terms.extend(targets)
         return query
     if targets[0].HasField("box"):
         query.box.CopyFrom(targets[0].box)
@@ -116,14 +118,14 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
     return query
 
 
-def _to_vectors(models: Any) -> list[pb.WeightedVector]:
+def _to_fields(fields: Any) -> list[pb.WeightedField]:
     try:
-        names = [models] if isinstance(models, str) else models
-        weights = models if isinstance(models, Mapping) else {}
-        return [pb.WeightedVector(name=name, weight=weights.get(name)) for name in names]
+        names = [fields] if isinstance(fields, str) else fields
+        weights = fields if isinstance(fields, Mapping) else {}
+        return [pb.WeightedField(name=name, weight=weights.get(name)) for name in names]
     except (TypeError, ValueError):
         examples = "'siglip2' or {'siglip2': 1, 'dinov2-small': 0.5}"
-        raise invalid_argument(f"model= must be like {examples}, not {models!r:.60}") from None
+        raise invalid_argument(f"fields= must be like {examples}, not {fields!r:.60}") from None
 
 
 def _fields(what: str, value: Any) -> Mapping[str, Any]:
@@ -132,15 +134,15 @@ def _fields(what: str, value: Any) -> Mapping[str, Any]:
     return value
 
 
-def _collect_parts(options: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _collect_terms(options: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     more, less = check_ids(options.get("more", ())), check_ids(options.get("less", ()))
     given = {name: {name: options[name]} for name in _TARGETS if name in options}
     if "box" in options:
-        if ("picture" in given) == ("like" in given):
-            raise invalid_argument("box= needs either a picture or like=; each of parts= can have a box of its own")
-        given["picture" if "picture" in given else "like"]["box"] = options["box"]
-    more_parts, less_parts = (Part(like=i) for i in more), (Part(like=i, weight=_LESS_WEIGHT) for i in less)
-    return [*given.values(), *more_parts, *less_parts, *options.get("parts", ())]
+        if ("picture" in given) == ("image_id" in given):
+            raise invalid_argument("box= needs either a picture or image_id=; each of terms= can have a box of its own")
+        given["picture" if "picture" in given else "image_id"]["box"] = options["box"]
+    more_parts, less_parts = (Term(image_id=i) for i in more), (Term(image_id=i, weight=_LESS_WEIGHT) for i in less)
+    return [*given.values(), *more_parts, *less_parts, *options.get("terms", ())]
 
 
 Order: TypeAlias = Literal["newest", "oldest"]
@@ -158,26 +160,26 @@ def image_order(order_by: str | None, order: Order | None) -> pb.ImageOrder | No
     return pb.ImageOrder(attribute=order_by.lstrip("-"), descending=order_by.startswith("-")) if order_by else None
 
 
-def _to_target(part: Mapping[str, Any]) -> pb.WeightedTarget:
-    values = dict(_fields("a part", part))
+def _to_target(part: Mapping[str, Any]) -> pb.Term:
+    values = dict(_fields("a term", part))
     weight, box = values.pop("weight", 1.0), values.pop("box", None)
-    target = partial(pb.WeightedTarget, weight=weight, box=None if box is None else to_box(box))
+    target = partial(pb.Term, weight=weight, box=None if box is None else to_box(box))
     if len(values) != 1 or not values.keys() <= {*_TARGETS}:
         raise invalid_argument(
-            f"a part needs exactly one of {', '.join(_TARGETS)}; this one has {', '.join(part) or 'none'}"
+            f"a term needs exactly one of {', '.join(_TARGETS)}; this one has {', '.join(part) or 'none'}"
         )
     [(name, value)] = values.items()
-    if name == "like":
-        return target(image_id=check_text("like=", value))
+    if name == "image_id":
+        return target(image_id=check_text("image_id=", value))
     if name == "text":
         return target(text=check_text("text=", value))
     if isinstance(value, (Hit, Image)):
-        raise invalid_argument(f"this is a stored image; search for similar ones with like={value.id!r}")
+        raise invalid_argument(f"this is a stored image; search for similar ones with image_id={value.id!r}")
     try:
         content = to_content(value)
     except InvalidArgumentError as error:
         if error.reason == FILE_NOT_FOUND:
-            error.advice = "to search by words use text=, and like= by the id of a stored image"
+            error.advice = "to search by words use text=, and image_id= by the id of a stored image"
         raise
     return target(picture=content) if isinstance(content, bytes) else target(embedding=content)
 

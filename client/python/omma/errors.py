@@ -52,8 +52,8 @@ _ADVICE = {
     "COLLECTION_DELETING": "wait until the old collection is gone, or choose another name",
     "COLLECTION_IN_USE": "switch its alias with db.set_alias(…), or delete it with db.delete_alias(…)",
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
-    "VECTOR_NOT_FOUND": "info().models lists the models of a collection, and add_model(…) adds one",
-    "VECTOR_IN_USE": "add another model and wait for it, or choose another default with update(default_model=…)",
+    "FIELD_NOT_FOUND": "info().fields lists the models of a collection, and add_model(…) adds one",
+    "FIELD_IN_USE": "add another model and wait for it, or choose another default with update(default_field=…)",
     "MODEL_NOT_READY": "the nodes are still loading the model; try again shortly",
     "SUBSCRIPTION_NOT_FOUND": "subscriptions.list() lists those of a collection",
     "JOB_NOT_FOUND": "list all with db.jobs.list()",
@@ -174,7 +174,7 @@ class NotFoundError(OmmaError, LookupError):
 
     - `IMAGE_NOT_FOUND`, `COLLECTION_NOT_FOUND`, `ALIAS_NOT_FOUND`, `JOB_NOT_FOUND`
     - `SUBSCRIPTION_NOT_FOUND`: the collection has none of this name, or the cursor is of another one.
-    - `VECTOR_NOT_FOUND`: the collection has no model of this name.
+    - `FIELD_NOT_FOUND`: the collection has no model of this name.
     - `MODEL_NOT_FOUND`: the cluster has no model of this name, and this machine has none to hand to it.
     - `NOT_FOUND`: the image has no thumbnail.
     """
@@ -184,7 +184,7 @@ class AlreadyExistsError(OmmaError):
     """The name is taken.
 
     - `COLLECTION_EXISTS`, `SUBSCRIPTION_EXISTS`
-    - `VECTOR_EXISTS`: the collection has another model of this name, or this model under another name.
+    - `FIELD_EXISTS`: the collection has another model of this name, or this model under another name.
     - `MODEL_EXISTS`: the cluster has another model of this name.
     """
 
@@ -197,7 +197,7 @@ class PreconditionError(OmmaError):
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
-    - `VECTOR_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
+    - `FIELD_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
     - `JOB_ENDED`: the job is done or cancelled.
     """
@@ -221,7 +221,7 @@ class UnavailableError(OmmaError):
     - `PARTIAL_ANSWER`: some shard groups did not answer, and the search did not have `partial=True`.
     - `CLUSTER_FORMING`, `SHUTTING_DOWN`: the server is starting or stopping.
     - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
-    - `VECTORS_CHANGED`: the collection got another model during the write.
+    - `SCHEMA_CHANGED`: the collection got another field during the write.
     - `MODEL_NOT_READY`: no node has loaded the model yet.
     - `OUTCOME_UNKNOWN`: the write may have taken effect.
     """

@@ -8,14 +8,16 @@ from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeAlias, TypeVar, overload
 
 from omma._boxes import Box, box_of
-from omma._copies import Copy, CopyKind, Duplicate, DuplicateCount, DuplicateGroup, Relation
-from omma._info import CollectionInfo, Job, Model, Node, Quantization, Status
+from omma._info import CollectionInfo, Field, Job, Node, Quantization, Status
 from omma._learned import Event, Learned, Method, Quality, Subscription
 from omma._proto import api_pb2 as pb
+from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
 from omma._values import Value, attributes_from_proto, from_proto, to_datetime
+from omma.errors import invalid_argument
 
 if TYPE_CHECKING:
     from typing import Self
@@ -28,15 +30,16 @@ if TYPE_CHECKING:
 __all__ = [
     "Box",
     "CollectionInfo",
-    "Copy",
-    "CopyKind",
     "Duplicate",
     "DuplicateCount",
     "DuplicateGroup",
+    "DuplicateImage",
+    "DuplicateKind",
     "Effect",
     "Event",
     "Facet",
     "Failure",
+    "Field",
     "Gallery",
     "Hit",
     "Hits",
@@ -45,7 +48,6 @@ __all__ = [
     "Job",
     "Learned",
     "Method",
-    "Model",
     "Node",
     "PutResult",
     "Quality",
@@ -84,20 +86,26 @@ class Hit:
     """See `Image.file_attributes`."""
     box: Box | None = None
     """The part of the image that has the score: a region, or a view of a long picture. None for the whole image."""
-    located: bool = False
-    """Whether a second look has found the query's own picture in the image. `box` is then exactly where."""
-    because_of: str = ""
+    verified: bool = False
+    """Whether geometric verification has found the query's own picture in the image. `box` is then exactly where. Such
+    hits come first."""
+    seed_id: str = ""
     """For a recommendation: the id of the liked image that it is for."""
+    fields: dict[str, Value] = field(default_factory=dict, repr=False)
+    """See `Image.fields`."""
+    scores: dict[str, float] = field(default_factory=dict, repr=False)
+    """The cosine by each field that has scored the image, if the search has used several."""
 
     def __getitem__(self, name: str) -> Value:
-        """Returns an attribute: your own, or else the file's. Raises KeyError if the image does not have it."""
-        return (self.file_attributes | self.attributes)[name]
+        """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
+        return (self.file_attributes | self.fields | self.attributes)[name]
 
     @staticmethod
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
         own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
-        return Hit(hit.id, hit.score, own, relevance, of_file, box_of(hit), hit.located, hit.because_of)
+        fields, scores = attributes_from_proto(hit.fields), dict(hit.scores)
+        return Hit(hit.id, hit.score, own, relevance, of_file, box_of(hit), hit.verified, hit.seed_id, fields, scores)
 
 
 @dataclass(frozen=True)
@@ -108,35 +116,45 @@ class Image:
     attributes: dict[str, Value]
     digest: bytes = field(repr=False)
     """BLAKE3-256 of the picture file; empty for embeddings."""
-    embedding: Sequence[float] | None = field(default=None, repr=False)
-    """The embedding of the model that the collection was created with, if it was requested: as many floats as its vector
-    space has dimensions, normalised to length 1."""
     thumbnail: bytes | None = field(default=None, repr=False)
     """The thumbnail, if it was requested and exists: a JPEG whose shorter side has at most 512 pixels."""
     created: datetime | None = field(default=None, repr=False)
-    """When an image with this id was first stored. None if that was before Omma kept it."""
+    """When an image with this id was first stored."""
     etag: str = field(default="", repr=False)
     """Changes with the picture and the attributes. See `CollectionWrites.put_if`."""
     embeddings: dict[str, Sequence[float]] = field(default_factory=dict, repr=False)
-    """The embeddings of the other models by their names, if `embedding` was requested."""
+    """By the names of their fields, if they were requested. Each is normalised to length 1."""
     needs_picture: bool = field(default=False, repr=False)
     """Whether a model has not seen the image, which has no thumbnail either: put its picture again."""
     file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
     """What its file knows, such as `taken`, `camera`, `width`, `keywords`. Filters use each one that `attributes` lacks."""
+    fields: dict[str, Value] = field(default_factory=dict, repr=False)
+    """What Omma has computed: the values of the fields of the kinds `number` and `keywords`. Filters know them, too."""
+
+    @property
+    def embedding(self) -> Sequence[float] | None:
+        """The only one of `embeddings`; None if there is none. Raises InvalidArgumentError if there are several."""
+        if len(self.embeddings) > 1:
+            raise invalid_argument(
+                f"the image has several embeddings: use embeddings[…] with {' or '.join(self.embeddings)}"
+            )
+        return next(iter(self.embeddings.values()), None)
 
     def __getitem__(self, name: str) -> Value:
-        """Returns an attribute: your own, or else the file's. Raises KeyError if the image does not have it."""
-        return (self.file_attributes | self.attributes)[name]
+        """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
+        return (self.file_attributes | self.fields | self.attributes)[name]
 
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
-        embedding = array("f", image.embedding.values) if image.HasField("embedding") else None
         attributes = attributes_from_proto(image.attributes)
         created = to_datetime(image.create_time) if image.HasField("create_time") else None
-        others: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
+        embeddings: dict[str, Sequence[float]] = {name: array("f", e.values) for name, e in sorted(image.embeddings.items())}
         digest, thumbnail = image.content_digest, image.thumbnail or None
         needs_picture, of_file = image.needs_picture, attributes_from_proto(image.file_attributes)
-        return Image(image.id, attributes, digest, embedding, thumbnail, created, image.etag, others, needs_picture, of_file)
+        fields = attributes_from_proto(image.fields)
+        return Image(
+            image.id, attributes, digest, thumbnail, created, image.etag, embeddings, needs_picture, of_file, fields
+        )
 
 
 _Record = TypeVar("_Record", bound=Hit | Image)
@@ -166,7 +184,7 @@ class Gallery(list[_Record]):
         return self[:]
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance`, `because_of`, `box` and `located` (if
+        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance`, `seed_id`, `box` and `verified` (if
         they have them), and one for each attribute. An attribute that is named like one of the first is in a column such as
         `attribute_id`. Requires pandas.
         """
@@ -177,8 +195,8 @@ class Gallery(list[_Record]):
 
         fields = ["id", "score"] if isinstance(self, Hits) else ["id"]
         fields += ["relevance"] if any(_relevance(record) for record in self) else []
-        fields += ["because_of"] if any(_reason(record) for record in self) else []
-        fields += ["box", "located"] if any(_place(record) for record in self) else []
+        fields += ["seed_id"] if any(_reason(record) for record in self) else []
+        fields += ["box", "verified"] if any(_place(record) for record in self) else []
         names = {name: name for record in self for name in record.attributes}
         for name in fields:
             if name in names:
@@ -227,14 +245,14 @@ def _relevance(record: object) -> list[str]:
 
 def _reason(record: object) -> list[str]:
     """The like that a hit is for, for display; empty if it is no recommendation."""
-    return [f"because of {record.because_of}"] if isinstance(record, Hit) and record.because_of else []
+    return [f"because of {record.seed_id}"] if isinstance(record, Hit) and record.seed_id else []
 
 
 def _place(record: object) -> list[str]:
     """The box of a hit for display; empty if it has none."""
     if not (isinstance(record, Hit) and record.box):
         return []
-    return [f"{'exactly' if record.located else 'around'} ({', '.join(f'{number:.2f}' for number in record.box)})"]
+    return [f"{'exactly' if record.verified else 'around'} ({', '.join(f'{number:.2f}' for number in record.box)})"]
 
 
 def _line(record: Hit | Image) -> str:
@@ -268,7 +286,9 @@ class Images(Gallery[Image]):
 
 
 class Hits(Gallery[Hit]):
-    """The hits of a search, ordered by descending score and then by id, unless they are diverse or recommended."""
+    """The hits of a search, the verified ones first, by descending score and then by id, unless they are diverse or
+    recommended.
+    """
 
     unknown_words: tuple[str, ...] = ()
     """Words of the query that the model does not know. They were ignored."""
@@ -276,26 +296,22 @@ class Hits(Gallery[Hit]):
     """Whether all shard groups answered. Always True unless the search accepted partial answers."""
     seconds: float = 0.0
     """How long the server took, without the way to it."""
-    models: tuple[str, ...] = ()
-    """The models that were compared."""
-    unseen_count: int = 0
-    """Images that the search could not find, because the model has not seen them yet. For several, the highest number."""
-    without_regions_count: int = 0
-    """Images that the search could find only as a whole, because they have no regions yet."""
+    fields: tuple[str, ...] = ()
+    """The fields that were compared."""
+    missing_counts: Mapping[str, int] = MappingProxyType({})
+    """For each field that the search has used, the number of images that lack it, if any do. It could not find them by
+    that."""
 
     def _notes(self) -> list[str]:
         unknown = [unknown_words_message(self.unknown_words)] if self.unknown_words else []
-        unseen = [f"the model has not seen {self.unseen_count:,} of the images yet"] if self.unseen_count else []
-        if self.without_regions_count > self.unseen_count:
-            unseen.append(f"regions are still missing for {self.without_regions_count:,} of the images")
+        unseen = [f"{name} has not seen {count:,} of the images yet" for name, count in sorted(self.missing_counts.items())]
         return unknown + unseen + ([] if self.complete else ["some shard groups did not answer: images may be missing"])
 
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
         hits.unknown_words = tuple(response.unknown_words)
-        hits.models, hits.unseen_count = tuple(response.vectors), response.unseen_count
-        hits.without_regions_count = response.without_regions_count
+        hits.fields, hits.missing_counts = tuple(response.fields), dict(response.missing_counts)
         hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9
         return hits
@@ -316,15 +332,15 @@ class Facet(list[tuple[Value, int]]):
 
 @dataclass(frozen=True)
 class PutResult:
-    """The outcome of a put with `find_copies=True`."""
+    """The outcome of a put with `find_duplicates=True`."""
 
     effect: Effect
-    copies: list[Copy]
-    """See `Duplicates.copies_of`. Images that are stored at the same time do not find each other."""
+    duplicates: list[Duplicate]
+    """See `Duplicates.search`. Images that are stored at the same time do not find each other."""
 
     @staticmethod
     def _from_proto(result: pb.PutResult) -> PutResult:
-        return PutResult(EFFECTS[result.effect], [Copy._from_proto(copy) for copy in result.copies])
+        return PutResult(EFFECTS[result.effect], [Duplicate._from_proto(copy) for copy in result.duplicates])
 
 
 @dataclass(frozen=True)
@@ -356,8 +372,8 @@ class Report:
     skipped: int = 0
     """Files of a folder that are hidden, or not pictures."""
     seconds: float = 0.0
-    copies: dict[str, list[Copy]] = field(default_factory=dict)
-    """With `find_copies=True`: the images that have copies or other shots, by their ids. See `PutResult.copies`."""
+    duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
+    """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `PutResult.duplicates`."""
 
     @property
     def processed(self) -> int:
@@ -368,8 +384,8 @@ class Report:
         counts = (
             f"{self.created:,} new, {self.replaced:,} replaced, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
         )
-        if self.copies:
-            counts += f", {len(self.copies):,} with copies or other shots"
+        if self.duplicates:
+            counts += f", {len(self.duplicates):,} with copies or other shots"
         if self.skipped:
             counts += f", {self.skipped:,} other files skipped"
         failures = "".join(f"\n  {failure}" for failure in self.failed[:10])

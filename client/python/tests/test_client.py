@@ -34,10 +34,10 @@ def test_a_first_search(photos: omma.Collection) -> None:
     hits = photos.search(jpeg(draw(3), quality=90), k=3)
     assert (hits[0].id, hits[0]["number"], len(hits)) == ("3.jpg", 3, 3)
     assert hits[0].score > hits[1].score + 0.05
-    assert {hit.id for hit in photos.search(draw(3), where="even = true and number >= 2")} == {"2.jpg", "4.jpg"}
+    assert {hit.id for hit in photos.search(draw(3), filter="even = true and number >= 2")} == {"2.jpg", "4.jpg"}
     with pytest.warns(UserWarning, match="no image has an attribute 'numer'"):
-        assert photos.search(draw(3), where="even = true and not numer < 2 and numer = 3") == []
-    assert "3.jpg" not in {hit.id for hit in photos.search(like="3.jpg")}
+        assert photos.search(draw(3), filter="even = true and not numer < 2 and numer = 3") == []
+    assert "3.jpg" not in {hit.id for hit in photos.search(image_id="3.jpg")}
     assert photos.search(draw(3), min_score=0.95)[0].id == "3.jpg"
     assert photos.search(text="a zebra") and not photos.search(text="a zebra", min_relevance=0.5)
     assert photos.search_many([{"text": "a zebra"}], min_relevance=0.5) == [[]]
@@ -50,12 +50,12 @@ def test_pictures_in_every_form(photos: omma.Collection) -> None:
         forms: list[Any] = [data, bytearray(data), file, Image.open(io.BytesIO(data)), draw(1), draw(1) / 255.0]
         for form in forms:
             assert photos.search(form)[0].score > 0.9, type(form)
-    embedding = photos.get("a", embedding=True).embedding
+    embedding = photos.get("a", embeddings=True).embedding
     assert embedding is not None
     for vector in (embedding, list(embedding), np.asarray(embedding)):
         assert photos.search(vector)[0].score == pytest.approx(1)
         assert photos.search(embedding=vector)[0].score == pytest.approx(1)
-    with pytest.raises(errors.InvalidArgumentError, match=r"'a.jpg' does not exist in the folder.*text=.*like="):
+    with pytest.raises(errors.InvalidArgumentError, match=r"'a.jpg' does not exist in the folder.*text=.*image_id="):
         photos.search("a.jpg")
     with pytest.raises(errors.InvalidArgumentError, match=r"the query is empty"):
         photos.search()
@@ -66,18 +66,18 @@ def test_queries_of_several_parts(photos: omma.Collection) -> None:
         photos.put(str(number), draw(number), product=str(number // 2))
     towards = photos.search(more=["1", "2"], less=["3"], k=10)
     assert {hit.id for hit in towards} == {"0", "4", "5"}
-    weighted = photos.search(parts=[{"like": "1"}, {"like": "2"}, {"like": "3", "weight": -0.5}])
+    weighted = photos.search(terms=[{"image_id": "1"}, {"image_id": "2"}, {"image_id": "3", "weight": -0.5}])
     assert [hit.id for hit in weighted] == [hit.id for hit in towards]
     grouped = photos.search(draw(1), group_by="product")
     assert sorted(str(hit["product"]) for hit in grouped) == ["0", "1", "2"]
-    many = photos.search_many(({"like": str(number)} for number in range(6)), k=1)
+    many = photos.search_many(({"image_id": str(number)} for number in range(6)), k=1)
     assert len(many) == 6 and all(len(hits) == 1 for hits in many)
-    queries: list[omma.Query] = [{"like": "1", "more": ["2"], "where": {"product": "0"}, "k": 5}, {"text": "a cat"}]
+    queries: list[omma.Query] = [{"image_id": "1", "more": ["2"], "filter": {"product": "0"}, "k": 5}, {"text": "a cat"}]
     assert [len(hits) for hits in photos.search_many(queries, k=2)] == [1, 2]
     with pytest.raises(errors.InvalidArgumentError, match="a query has no field 'limit'; its fields are picture"):
-        photos.search_many([{"like": "1", "limit": 5}])
+        photos.search_many([{"image_id": "1", "limit": 5}])
     with pytest.warns(UserWarning, match="no image has an attribute 'produkt'"):
-        assert len(photos.search(like="1", group_by="produkt", accuracy=4)) == 5
+        assert len(photos.search(image_id="1", group_by="produkt", accuracy=4)) == 5
     hits = photos.search(text="a cat")
     assert 0 < hits.seconds < 30 and hits.complete and hits.unknown_words == ()
 
@@ -105,7 +105,7 @@ def test_reading_counting_deleting(photos: omma.Collection) -> None:
     assert photos.facet("colour") == [("red", 2), ("blue", 1)]
     assert photos.facet("colour", limit=1).truncated
     with pytest.raises(errors.InvalidArgumentError, match="matches all 3 images"):
-        photos.delete(where="prize != 3")
+        photos.delete(filter="prize != 3")
     page = photos.page({"colour": ["red", "blue"]}, size=2, order_by="price")
     assert [
         image.id for image in [*page, *photos.page({"colour": ["red", "blue"]}, after=page.next_page, order_by="price")]
@@ -115,7 +115,7 @@ def test_reading_counting_deleting(photos: omma.Collection) -> None:
         "0",
     ]
     assert photos.delete([]) == 0
-    assert photos.delete(where={"colour": "blue"}) == 1
+    assert photos.delete(filter={"colour": "blue"}) == 1
     assert photos.delete(["0", "gone"], "gone") == 1
     with pytest.raises(errors.NotFoundError) as raised:
         photos.get("0")
@@ -210,7 +210,7 @@ def test_queries_that_a_busy_server_refused_are_sent_again(photos: omma.Collecti
     assert ([found[0].id for found in hits], sizes) == ([*"012345"], [6, 4, 2])
     monkeypatch.undo()
     with pytest.raises(errors.NotFoundError) as raised:
-        photos.search_many([{"like": "0"}, {"like": "gone"}])
+        photos.search_many([{"image_id": "0"}, {"image_id": "gone"}])
     assert raised.value.__notes__ == ["Query 1 failed."]
 
 
@@ -218,12 +218,12 @@ def test_misspelled_attributes_are_said(photos: omma.Collection) -> None:
     assert photos.count("colur = 'red'") == 0, "in an empty collection, there is nothing to say"
     photos.put("a", draw(1), colour="red")
     calls: list[Callable[[], Any]] = [
-        lambda: photos.search(draw(1), where="colur = 'red'"),
-        lambda: photos.search_many([{"like": "a"}, {"picture": draw(1), "where": {"colur": "red"}}]),
+        lambda: photos.search(draw(1), filter="colur = 'red'"),
+        lambda: photos.search_many([{"image_id": "a"}, {"picture": draw(1), "filter": {"colur": "red"}}]),
         lambda: photos.count("colur = 'red'"),
         lambda: photos.page("colur = 'red'", order_by="price"),
         lambda: [*photos.list("colur = 'red'")],
-        lambda: photos.delete(where="colur = 'red'"),
+        lambda: photos.delete(filter="colur = 'red'"),
         lambda: photos.facet("colur"),
     ]
     for call in calls:

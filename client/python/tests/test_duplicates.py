@@ -17,7 +17,7 @@ from tests.drawing import draw, jpeg
 
 
 def scene(seed: int) -> NDArray[np.uint8]:
-    """A picture of 512 x 384 pixels with enough corners for a second look. Each seed has its own colours, so that a
+    """A picture of 512 x 384 pixels with enough corners for verification. Each seed has its own colours, so that a
     crop is more similar to its whole than to other scenes.
     """
     rng, picture = np.random.default_rng(seed), draw(seed, 384, 512)
@@ -52,8 +52,10 @@ def groups(photos: omma.Collection) -> dict[str, tuple[list[str], list[str]]]:
     return {group.id: (group.kept, group.spare) for group in photos.duplicates.groups()}
 
 
-def found(photos: omma.Collection, *, distinct: bool = False, hidden: bool = False) -> set[str]:
-    return {hit.id for hit in photos.search(scene(0), distinct=distinct, hidden=hidden)}
+def found(photos: omma.Collection, *, collapse_duplicates: bool = False, include_hidden: bool = False) -> set[str]:
+    return {
+        hit.id for hit in photos.search(scene(0), collapse_duplicates=collapse_duplicates, include_hidden=include_hidden)
+    }
 
 
 def test_groups_are_found_and_listed(db: omma.Client, album: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -96,11 +98,14 @@ def test_decisions_stay_until_they_are_reset(album: omma.Collection) -> None:
 
 def test_searches_leave_out_duplicates(album: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
     everything, spare = found(album), ["a-again", "b-small", "c-crop"]
-    assert len(everything) == 7 and sorted(id[0] for id in found(album, distinct=True)) == [*"abcd"]
+    assert len(everything) == 7 and sorted(id[0] for id in found(album, collapse_duplicates=True)) == [*"abcd"]
     monkeypatch.setattr(_duplicates, "_MAX_DECIDED_IDS", 2)
     album.duplicates.hide("a-again", spare)
-    assert (found(album), found(album, hidden=True), album.count()) == ({*"abcd"}, everything, 7)
-    assert [len(hits) for hits in album.search_many([{"like": "d"}, {"like": "d", "hidden": True}])] == [3, 6]
+    assert (found(album), found(album, include_hidden=True), album.count()) == ({*"abcd"}, everything, 7)
+    assert [len(hits) for hits in album.search_many([{"image_id": "d"}, {"image_id": "d", "include_hidden": True}])] == [
+        3,
+        6,
+    ]
     assert album.duplicates.counts()["identical"] == DuplicateCount(1, 1)
     assert next(album.duplicates.groups()).images[1].decision == "hidden"
     album.duplicates.reset(spare)
@@ -109,28 +114,28 @@ def test_searches_leave_out_duplicates(album: omma.Collection, monkeypatch: pyte
 
 def test_the_copies_of_one_picture(photos: omma.Collection) -> None:
     photos.ingest([("a", jpeg(scene(0))), ("b", jpeg(scene(1))), ("b-crop", crop(1))])
-    [whole] = photos.duplicates.copies_of(crop(0))
+    [whole] = photos.duplicates.search(crop(0))
     assert (whole.id, whole.kind, whole.relation.is_whole, whole.relation.is_copy) == ("a", "part_of", True, True)
     assert whole.relation.box == pytest.approx((0.25, 0.125, 0.625, 0.75), abs=0.02) and 0 < whole.score < 1
-    [mirrored] = photos.duplicates.copies_of(scene(0)[:, ::-1])
+    [mirrored] = photos.duplicates.search(scene(0)[:, ::-1])
     assert (mirrored.kind, mirrored.relation.box) == ("same_picture", None) and "mirrored" in mirrored.relation.differences
     assert mirrored.relation.transform == pytest.approx((-1, 0, 0, 1, 1, 0), abs=0.02)
-    assert [(copy.id, copy.relation.is_whole) for copy in photos.duplicates.copies_of(id="b")] == [("b-crop", False)]
-    assert photos.duplicates.copies_of(scene(2)) == [] and photos.count() == 3
+    assert [(copy.id, copy.relation.is_whole) for copy in photos.duplicates.search(image_id="b")] == [("b-crop", False)]
+    assert photos.duplicates.search(scene(2)) == [] and photos.count() == 3
 
 
 def test_a_write_asks_whether_its_picture_is_here(photos: omma.Collection) -> None:
-    assert photos.put("a", jpeg(scene(0)), find_copies=True).copies == []
-    result = photos.put("a-again", jpeg(scene(0)), find_copies=True, price=1)
-    assert (result.effect, [(copy.id, copy.kind) for copy in result.copies]) == ("created", [("a", "identical")])
+    assert photos.put("a", jpeg(scene(0)), find_duplicates=True).duplicates == []
+    result = photos.put("a-again", jpeg(scene(0)), find_duplicates=True, price=1)
+    assert (result.effect, [(copy.id, copy.kind) for copy in result.duplicates]) == ("created", [("a", "identical")])
     assert photos.get("a-again").attributes == {"price": 1}
     assert photos.put("b", jpeg(scene(1))) == "created"
-    report = photos.ingest([("b-small", smaller(1)), ("c", jpeg(scene(2)))], find_copies=True)
-    assert {id: [(c.id, c.kind) for c in copies] for id, copies in report.copies.items()} == {
+    report = photos.ingest([("b-small", smaller(1)), ("c", jpeg(scene(2)))], find_duplicates=True)
+    assert {id: [(c.id, c.kind) for c in copies] for id, copies in report.duplicates.items()} == {
         "b-small": [("b", "same_picture")]
     }
     assert report.created == 2 and "1 with copies" in repr(report)
-    assert photos.ingest([("c-small", smaller(2))]).copies == {}
+    assert photos.ingest([("c-small", smaller(2))]).duplicates == {}
 
 
 def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -138,16 +143,16 @@ def test_copies_in_another_collection(db: omma.Client, photos: omma.Collection, 
     training = db.collection("training", create=True)
     training.ingest((seed, jpeg(scene(seed))) for seed in range(3))
     photos.ingest([("a", smaller(0)), ("b", jpeg(scene(3))), ("c", crop(2))])
-    leaks = photos.duplicates.copies_in(training)
+    leaks = photos.duplicates.compare(training)
     expected = [("a", [("0", "same_picture")]), ("c", [("2", "part_of")])]
     assert [(id, [(copy.id, copy.kind) for copy in copies]) for id, copies in leaks] == expected
     assert (leaks.checked, leaks.skipped) == (3, 0)
-    photos.put("bare", photos.get("b", embedding=True).embedding)
+    photos.put("bare", photos.get("b", embeddings=True).embedding)
     with pytest.warns(UserWarning, match="1 of 4 images have no thumbnail"):
         assert [id for id, _ in leaks] == ["a", "c"]
     assert (leaks.checked, leaks.skipped) == (4, 1)
     with pytest.raises(errors.NotFoundError):
-        list(photos.duplicates.copies_in("misspelled"))
+        list(photos.duplicates.compare("misspelled"))
 
 
 def test_mistakes_are_named(photos: omma.Collection) -> None:
@@ -155,15 +160,15 @@ def test_mistakes_are_named(photos: omma.Collection) -> None:
     with pytest.raises(errors.InvalidArgumentError, match="same_picture"):
         list(duplicates.groups("same"))  # type: ignore[arg-type]
     with pytest.raises(errors.InvalidArgumentError, match="either"):
-        duplicates.copies_of(draw(1), id="a")
+        duplicates.search(draw(1), image_id="a")
     with pytest.raises(errors.InvalidArgumentError, match="embedding"):
-        duplicates.copies_of([0.5, 0.5])
-    with pytest.raises(errors.InvalidArgumentError, match="copies_of"):
-        photos.put_if(None, "a", draw(1), find_copies=True)
-    with pytest.raises(errors.InvalidArgumentError, match="distinct"):
-        photos.search(draw(1), distinct=True, group_by="folder")
+        duplicates.search([0.5, 0.5])
+    with pytest.raises(errors.InvalidArgumentError, match="search"):
+        photos.put_if(None, "a", draw(1), find_duplicates=True)
+    with pytest.raises(errors.InvalidArgumentError, match="collapse_duplicates"):
+        photos.search(draw(1), collapse_duplicates=True, group_by="folder")
     with pytest.raises(errors.NotFoundError):
-        duplicates.copies_of(id="missing")
+        duplicates.search(image_id="missing")
     with pytest.raises(errors.NotFoundError):
         duplicates.hide("missing")
     duplicates.hide([])
@@ -179,10 +184,14 @@ def test_the_asynchronous_api(db: omma.Client, photos: omma.Collection) -> None:
         async with omma.aio.connect(db.address) as other:
             same, known = await other.collection(photos.name), await other.collection("known", create=True)
             await asyncio.gather(same.put("a", draw(1)), known.put("known", draw(1)))
-            assert (await same.put("b", draw(1), find_copies=True)).copies == await same.duplicates.copies_of(id="b") != []
+            assert (
+                (await same.put("b", draw(1), find_duplicates=True)).duplicates
+                == await same.duplicates.search(image_id="b")
+                != []
+            )
             assert (await same.duplicates.find()).state == "done"
             assert [group.spare async for group in same.duplicates.groups()] == [["b"]]
-            assert [id async for id, _ in same.duplicates.copies_in(known)] == ["a", "b"]
+            assert [id async for id, _ in same.duplicates.compare(known)] == ["a", "b"]
             await same.duplicates.hide("b")
             assert [hit.id for hit in await same.search(draw(1))] == ["a"]
 

@@ -16,13 +16,13 @@ def test_the_server_reads_the_file_and_the_users_attributes_win(db: omma.Client)
     exif.get_ifd(0x8769)[0x9003] = "2024:05:01 12:30:00"
     exif.get_ifd(0x8825).update({1: "S", 2: (33.0, 51.0, 36.0), 3: "E", 4: (151.0, 12.0, 0.0)})
     Image.radial_gradient("L").save(file, "JPEG", exif=exif)
-    photos = db.collection("what-files-know", create=True, keep_places=True)
+    photos = db.collection("what-files-know", create=True, keep_gps=True)
     try:
         photos.put("a", file.getvalue(), camera="mine")
-        (hit,) = photos.search(file.getvalue(), where="taken >= 2024-01-01 and place within 1 km of (-33.86, 151.2)")
+        (hit,) = photos.search(file.getvalue(), filter="taken >= 2024-01-01 and place within 1 km of (-33.86, 151.2)")
         assert (hit.attributes, hit["camera"]) == ({"camera": "mine"}, "mine")
         assert hit.file_attributes["camera"] == "Apple iPhone 15"
-        assert photos.get("a")["taken"] == datetime(2024, 5, 1, 12, 30, tzinfo=UTC) and photos.info().keep_places
+        assert photos.get("a")["taken"] == datetime(2024, 5, 1, 12, 30, tzinfo=UTC) and photos.info().keep_gps
     finally:
         db.delete_collection(photos.name)
 

@@ -40,7 +40,7 @@ def test_the_place_of_a_mistake_is_marked(images: omma.Collection) -> None:
 
 
 def test_dicts_need_no_quotes(images: omma.Collection) -> None:
-    same: list[tuple[omma.Where, str]] = [
+    same: list[tuple[omma.Filter, str]] = [
         ({"a": 1}, "a = 1"),
         ({"a": [1, "it's"]}, """a in (1, "it's")"""),
         ({"a": date(2024, 5, 1)}, "a = 2024-05-01"),
@@ -49,5 +49,5 @@ def test_dicts_need_no_quotes(images: omma.Collection) -> None:
     ]
     for given, text in same:
         assert images.count(given) == images.count(text) > 0
-    with pytest.raises(errors.InvalidArgumentError, match=r"where= must be a text, such as .*; this is a list"):
+    with pytest.raises(errors.InvalidArgumentError, match=r"filter= must be a text, such as .*; this is a list"):
         images.count(["a = 1"])  # type: ignore[arg-type]

@@ -21,41 +21,46 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: 
     things.ingest((str(n), centres[n % 10] + spread * rng.normal(size=20), {"kind": n % 10}) for n in range(200))
     with pytest.warns(UserWarning, match="1 ids are of no image, such as 'gone'"):
         tried = things.learn({str(n): n % 10 for n in range(200)} | {"gone": 1}, dry_run=True)
-    assert (tried.model, tried.job_id, tried.images, len(things.info().models)) == ("", None, 200, 1)
+    assert (tried.field, tried.job_id, tried.images, len(things.info().fields)) == ("", None, 200, 1)
     learned = things.learn("kind")
     before, after = (learned.new_classes[method].mean_average_precision for method in ("none", learned.method))
     assert after > before + 0.2 and f"{after:.3f}" in repr(learned)
-    model = things.info().models[things.info().default_model]
-    assert (model.name, model.learned_from, model.supplied) == ("learned", "default", False)
-    assert {hit["kind"] for hit in things.search(like="3")} == {3}
+    model = things.info().fields[things.info().default_field]
+    assert (model.name, model.input, model.source) == ("learned", "default", "projection")
+    assert {hit["kind"] for hit in things.search(image_id="3")} == {3}
 
-    assert {hit["kind"] for hit in things.search(embedding=things.get("3", embedding=True).embedding)} == {3}
+    assert {hit["kind"] for hit in things.search(embedding=things.get("3", embeddings=True).embedding)} == {3}
     things.to_parquet(tmp_path / "all.parquet")
     again = things.ingest(tmp_path / "all.parquet")
     assert (again.processed, again.failed) == (200, [])
 
     hits = things.recommend(["1", "11", "2"], ["21"], k=6)
-    assert {(hit["kind"], int(hit.because_of) % 10) for hit in hits} == {(1, 1), (2, 2)}
-    assert list(hits.to_pandas()["because_of"]) == [hit.because_of for hit in hits]
-    assert len({hit["kind"] for hit in things.search(like="3", k=3, diversity=1)}) > 1
+    assert {(hit["kind"], int(hit.seed_id) % 10) for hit in hits} == {(1, 1), (2, 2)}
+    assert list(hits.to_pandas()["seed_id"]) == [hit.seed_id for hit in hits]
+    assert len({hit["kind"] for hit in things.search(image_id="3", k=3, diversity=1)}) > 1
     with pytest.raises(errors.InvalidArgumentError, match="learning needs 40"):
         things.learn({"1": "a", "2": "a"})
 
 
 def test_a_waiting_reader_gets_a_new_image(db: omma.Client, photos: omma.Collection) -> None:
     photos.put("old", draw(1))
-    created = photos.subscriptions.create("ones", draw(1), min_score=0.99, where={"camera": 1})
+    created = photos.subscriptions.create("ones", draw(1), min_score=0.99, filter={"camera": 1})
     assert photos.subscriptions.list() == [created] and created.keep == timedelta(days=7)
     writer = threading.Timer(0.3, lambda: photos.ingest((f"{n}", draw(1 + n // 2), {"camera": n % 2}) for n in range(4)))
     writer.start()
     event = next(photos.subscriptions.events("ones"))
     writer.join()
-    assert (event.id, event.after_gap, [*photos.subscriptions.events("ones", event.cursor, wait=False)]) == ("1", False, [])
+    assert (event.image_id, event.after_gap, [*photos.subscriptions.events("ones", event.cursor, wait=False)]) == (
+        "1",
+        False,
+        [],
+    )
 
     async def read() -> list[str]:
         async with omma.aio.connect(db.address) as other:
             return [
-                event.id async for event in (await other.collection(photos.name)).subscriptions.events("ones", wait=False)
+                event.image_id
+                async for event in (await other.collection(photos.name)).subscriptions.events("ones", wait=False)
             ]
 
     assert asyncio.run(read()) == ["1"]
@@ -76,4 +81,4 @@ def test_a_late_reader_is_told_what_it_has_missed(db: omma.Client) -> None:
             time.sleep(0.2)
     things.put("new", [1.0, 0.0])
     with pytest.warns(UserWarning, match="were missed"):
-        assert [(e.id, e.after_gap) for e in things.subscriptions.events("all", cursor, wait=False)] == [("new", True)]
+        assert [(e.image_id, e.after_gap) for e in things.subscriptions.events("all", cursor, wait=False)] == [("new", True)]

@@ -25,33 +25,33 @@ def test_a_model_is_uploaded_filled_chosen_and_dropped(
     monkeypatch.setattr(_model_files, "PART_BYTES", 30_000)
     photos.ingest((number, draw(number)) for number in range(6))
     job = photos.add_model(TINY / "dinov2")
-    assert (job.state, job.kind, job.model, job.done, job.progress) == ("done", "fill_vector", "dinov2", 6, 1)
+    assert (job.state, job.kind, job.field, job.done, job.progress) == ("done", "backfill", "dinov2", 6, 1)
     assert db.jobs.list(photos.name) == [db.jobs.get(job.id)] and "dinov2" in db.status().nodes[0].models
     info = photos.info()
-    assert [(m.name, m.ready, m.images) for m in info.models.values()] == [(BUILT_IN, True, 6), ("dinov2", True, 6)]
-    assert (info.default_model, photos.search(like="0").models) == ("dinov2", ("dinov2",))
-    assert photos.search(text="a zebra").models == (BUILT_IN,), "words go to a model that takes them"
+    assert [(m.name, m.ready, m.images) for m in info.fields.values()] == [(BUILT_IN, True, 6), ("dinov2", True, 6)]
+    assert (info.default_field, photos.search(image_id="0").fields) == ("dinov2", ("dinov2",))
+    assert photos.search(text="a zebra").fields == (BUILT_IN,), "words go to a model that takes them"
 
-    def scores(model: omma.Models) -> dict[str, float]:
-        return {hit.id: hit.score for hit in photos.search(like="0", model=model)}
+    def scores(model: omma.Fields) -> dict[str, float]:
+        return {hit.id: hit.score for hit in photos.search(image_id="0", fields=model)}
 
     old, new = scores(BUILT_IN), scores("dinov2")
     assert old != pytest.approx(new, abs=0.02)
     assert scores({BUILT_IN: 100, "dinov2": 0.001}) == pytest.approx(old, abs=0.01)
-    assert photos.search_many([{"like": "0"}], model=[BUILT_IN, "dinov2"])[0].models == (BUILT_IN, "dinov2")
-    assert [*photos.get("0", embedding=True).embeddings] == ["dinov2"]
+    assert photos.search_many([{"image_id": "0"}], fields=[BUILT_IN, "dinov2"])[0].fields == (BUILT_IN, "dinov2")
+    assert [*photos.get("0", embeddings=True).embeddings] == ["dinov2"]
     with pytest.raises(errors.PreconditionError, match="JOB_ENDED"):
         db.jobs.pause(job)
 
     # Another collection needs only the name.
     other = db.collection("begins-with-two", create=True, models=["dinov2", BUILT_IN])
-    assert ([*other.info().models], other.info().default_model) == (["dinov2", BUILT_IN], "dinov2")
-    assert photos.update(default_model=BUILT_IN).default_model == BUILT_IN
-    assert photos.drop_model(BUILT_IN).default_model == "dinov2"
-    with pytest.raises(errors.NotFoundError, match="VECTOR_NOT_FOUND"):
-        photos.search(like="0", model=BUILT_IN)
-    with pytest.raises(errors.PreconditionError, match="VECTOR_IN_USE"):
-        photos.drop_model("dinov2")
+    assert ([*other.info().fields], other.info().default_field) == (["dinov2", BUILT_IN], "dinov2")
+    assert photos.update(default_field=BUILT_IN).default_field == BUILT_IN
+    assert photos.drop_field(BUILT_IN).default_field == "dinov2"
+    with pytest.raises(errors.NotFoundError, match="FIELD_NOT_FOUND"):
+        photos.search(image_id="0", fields=BUILT_IN)
+    with pytest.raises(errors.PreconditionError, match="FIELD_IN_USE"):
+        photos.drop_field("dinov2")
 
 
 def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_path: Path) -> None:
@@ -62,13 +62,13 @@ def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_p
     with pytest.warns(UserWarning, match="has not seen 3 images without thumbnails"):
         job = photos.add_model(COMPACT)
     assert (job.state, job.skipped, photos.get("0.jpg").needs_picture) == ("waiting", 3, True)
-    assert photos.search(draw(0), model=COMPACT).unseen_count == 3
+    assert photos.search(draw(0), fields=COMPACT).missing_counts == {COMPACT: 3}
     assert db.jobs.pause(job).state == "paused"
     with pytest.raises(errors.DeadlineError, match=rf"paused.*db\.jobs\.wait\({job.id}\)"):
         db.jobs.wait(job, timeout=0)
     assert photos.ingest(tmp_path).unchanged == 3
-    hits = photos.search(draw(0), model=COMPACT)
-    assert (hits[0].id, hits.unseen_count, photos.get("0.jpg").needs_picture) == ("0.jpg", 0, False)
+    hits = photos.search(draw(0), fields=COMPACT)
+    assert (hits[0].id, hits.missing_counts, photos.get("0.jpg").needs_picture) == ("0.jpg", {}, False)
     assert db.jobs.resume(job).state != "paused"
 
 
@@ -79,29 +79,29 @@ def test_a_background_model_follows_the_writes_until_it_is_cancelled(db: omma.Cl
             return await other.jobs.wait(job)
 
     job = asyncio.run(add())
-    assert job.state == "waiting" and photos.info().models[COMPACT].background
+    assert job.state == "waiting" and photos.info().fields[COMPACT].background
     photos.put("early", draw(2))
-    assert db.jobs.wait(job).state == "waiting" and photos.search(draw(2), model=COMPACT).unseen_count == 0
+    assert db.jobs.wait(job).state == "waiting" and photos.search(draw(2), fields=COMPACT).missing_counts == {}
     photos.delete("early")
     assert db.jobs.cancel(job).state == db.jobs.wait(job).state == "cancelled"
     photos.put("a", draw(1))
-    hits = photos.search(draw(1), model=COMPACT)
-    assert (hits, hits.unseen_count) == ([], 1) and "has not seen 1 of" in hits._repr_html_()
+    hits = photos.search(draw(1), fields=COMPACT)
+    assert (hits, [*hits.missing_counts.values()]) == ([], [1]) and "has not seen 1 of" in hits._repr_html_()
 
 
 def test_a_model_of_ones_own(photos: omma.Collection) -> None:
     photos.put("a", draw(1), price=5)
-    assert photos.add_own_model("mine", 2).models["mine"].supplied
-    photos.amend("mine", {"a": np.array([1.0, 0.0])})
+    assert photos.add_field("mine", 2).fields["mine"].source == "supplied"
+    photos.update_embeddings("mine", {"a": np.array([1.0, 0.0])})
     photos.put("b", draw(2), embeddings={"mine": [0, 1]})
     photos.put("c", None, embeddings={"mine": [1, 1]})
     rows = [{"id": "d", "embeddings": {"mine": [-1, 0]}}, {"id": "b", "picture": draw(2), "embeddings": {"mine": [-1, 1]}}]
     assert not photos.ingest(rows).failed
-    hits = photos.search([1, 0], model="mine")
+    hits = photos.search([1, 0], fields="mine")
     assert [(hit.id, round(hit.score, 1)) for hit in hits] == [("a", 1), ("c", 0.7), ("b", -0.7), ("d", -1)]
     assert [hit.attributes for hit in hits] == [{"price": 5}, {}, {}, {}] and photos.thumbnail("a")
     with pytest.raises(errors.NotFoundError, match="IMAGE_NOT_FOUND") as raised:
-        photos.amend("mine", [("a", [1, 0]), ("nobody", [1, 0])])
+        photos.update_embeddings("mine", [("a", [1, 0]), ("nobody", [1, 0])])
     assert raised.value.__notes__ == ["The image 'nobody' failed."]
 
 
@@ -115,7 +115,7 @@ def test_models_come_from_this_machine_only(
         photos.add_model(tmp_path)
     fetched = shutil.copytree(TINY / "clip", tmp_path / "models/someone/Tiny.Clip")
     (fetched / "omma-model.json").write_text("{}")
-    assert photos.add_model("someone/Tiny.Clip").model == "tiny-clip"
+    assert photos.add_model("someone/Tiny.Clip").field == "tiny-clip"
     with pytest.raises(errors.AlreadyExistsError, match="another name"):
         photos.add_model(shutil.copytree(TINY / "siglip", tmp_path / "tiny-clip"))
     with pytest.raises(errors.InvalidArgumentError, match=r"tokenizer\.json is a link to"):
@@ -150,7 +150,7 @@ def test_the_names_of_models_are_those_of_the_command() -> None:
 
 
 def test_a_job_says_how_far_it_is() -> None:
-    message = pb.Job(job_id=7, collection="photos", vector="siglip2", state=pb.JOB_STATE_RUNNING, images_per_second=12.4)
+    message = pb.Job(job_id=7, collection="photos", field="siglip2", state=pb.JOB_STATE_RUNNING, images_per_second=12.4)
     message.done_count, message.remaining_count, message.time_left.seconds = 1000, 3000, 242
     job = omma.Job._from_proto(message)
     assert repr(job) == "job 7, siglip2 for photos: running, 1,000 of 4,000 images, 12/s, 0:04:02 left"

@@ -27,7 +27,7 @@ def contents(collection: omma.Collection) -> list[Any]:
     """`repr` tells 1 from 1.0 and True."""
     return [
         (image.id, repr(sorted((image.file_attributes | image.attributes).items())), image.embedding, image.embeddings)
-        for image in collection.list(embedding=True)
+        for image in collection.list(embeddings=True)
     ]
 
 
@@ -47,7 +47,7 @@ def test_embeddings_and_attributes(vectors: omma.Collection, tmp_path: Path, kin
     assert [vectors.get(id).attributes for id in ("598", "599")] == [{"at": time, "tags": ["a"]}, {}]
     for row in (1, 300):
         expected = numbers[row].astype(float) / np.linalg.norm(numbers[row].astype(float))
-        assert vectors.get(str(row), embedding=True).embedding == pytest.approx(expected)
+        assert vectors.get(str(row), embeddings=True).embedding == pytest.approx(expected)
 
 
 @pytest.mark.parametrize("size", [0, 31, 32, 4096, 8192])
@@ -71,7 +71,7 @@ def test_tensors_in_a_folder_of_parts(vectors: omma.Collection, tmp_path: Path) 
     write(folder / "part-1.parquet", id=[b"c", b"d"], embedding=tensors)
     report = vectors.ingest(folder)
     assert (report.created, len(report.failed)) == (2, 2)
-    assert vectors.get("b", embedding=True).embedding == pytest.approx([0, 1])
+    assert vectors.get("b", embeddings=True).embedding == pytest.approx([0, 1])
 
 
 def test_bad_files(vectors: omma.Collection, tmp_path: Path) -> None:
@@ -108,7 +108,7 @@ def test_round_trip(db: omma.Client, vectors: omma.Collection, tmp_path: Path, m
     monkeypatch.setattr("omma._sync._collection._MAX_PAGE_SIZE", 250)
     copy, path = db.collection("parquet-copy", create=True, dimension=2), tmp_path / "all.parquet"
     for collection in (vectors, copy):
-        collection.add_own_model("mine", 3)
+        collection.add_field("mine", 3)
     vectors.ingest((f"{number:03}", [1, 0], {"price": number}) for number in range(300))
     for number, value in enumerate([2**63 - 1, 1.0, True, "", [], ["a"], datetime(9999, 1, 1, 0, 0, 0, 1)]):
         vectors.put(f"late {number}", [0, 1], price=value, price_float=number, embeddings={"mine": [0, 0, 1]})
@@ -129,10 +129,10 @@ def test_an_export_is_complete_or_absent(vectors: omma.Collection, tmp_path: Pat
     path = tmp_path / "a.parquet"
     vectors.put("a", [1, 0], price=5)
     with pytest.warns(UserWarning, match="no image has an attribute 'prize'"):
-        assert vectors.to_parquet(path, where="prize = 5") == vectors.ingest(path).processed == 0
+        assert vectors.to_parquet(path, filter="prize = 5") == vectors.ingest(path).processed == 0
     before = path.read_bytes()
     with pytest.raises(errors.InvalidArgumentError):
-        vectors.to_parquet(path, where="price <")
+        vectors.to_parquet(path, filter="price <")
     monkeypatch.setattr(pq.ParquetWriter, "write_table", lambda *_: Path("/").write_text(""))
     with pytest.raises(OSError):
         vectors.to_parquet(path)

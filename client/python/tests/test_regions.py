@@ -20,11 +20,11 @@ def scene(seed: int) -> Any:
 
 def test_a_thing_is_found_inside_a_picture(db: omma.Client) -> None:
     photos = db.collection("scenes", create=True, regions=True)
-    whole, regions = photos.info().models.values()
-    assert (whole.regions, regions.regions, regions.vector_space) == (False, True, whole.vector_space)
+    whole, regions = photos.info().fields.values()
+    assert (whole.kind, regions.input, regions.vector_space) == ("vector", whole.name, whole.vector_space)
     photos.ingest([("a", scene(1)), ("b", scene(2))])
     hits = photos.search(scene(1), box=CORNER)
-    assert ([hit.id for hit in hits], hits[0].located) == (["a", "b"], True)
+    assert ([hit.id for hit in hits], hits[0].verified) == (["a", "b"], True)
     assert hits[0].box == pytest.approx(CORNER, abs=0.03)
     assert "exactly (0." in repr(hits) and "position:absolute;left:" in hits._repr_html_()
     assert hits.to_pandas()["box"][0] == hits[0].box
@@ -32,21 +32,24 @@ def test_a_thing_is_found_inside_a_picture(db: omma.Client) -> None:
 
     photos.put("thing", scene(1)[:192, 256:])
     alone, mixed = photos.search_many(
-        [{"like": "a", "box": hits[0].box}, {"parts": [{"like": "a", "box": CORNER}, {"like": "b", "weight": 0.01}]}],
+        [
+            {"image_id": "a", "box": hits[0].box},
+            {"terms": [{"image_id": "a", "box": CORNER}, {"image_id": "b", "weight": 0.01}]},
+        ],
         without_regions=True,
     )
-    assert alone[0].id == mixed[0].id == "thing" != photos.search(like="a", without_regions=True)[0].id
+    assert alone[0].id == mixed[0].id == "thing" != photos.search(image_id="a", without_regions=True)[0].id
 
 
 def test_regions_are_turned_on_and_off(db: omma.Client, photos: omma.Collection) -> None:
     photos.put("a", draw(1))
     job = photos.add_regions(background=True)
-    assert (job.state, photos.info().models[job.model].images) == ("waiting", 1)
+    assert (job.state, photos.info().fields[job.field].images) == ("waiting", 1)
     db.jobs.cancel(job)
     photos.put("b", draw(2))
     hits = photos.search(draw(1))
-    assert hits.without_regions_count == 1 and "missing for 1 of" in hits._repr_html_()
-    assert len(photos.drop_regions().models) == len(photos.drop_regions().models) == 1
+    assert hits.missing_counts == {job.field: 1} and "regions has not seen 1 of" in hits._repr_html_()
+    assert len(photos.drop_regions().fields) == len(photos.drop_regions().fields) == 1
 
 
 def test_boxes_are_sent_with_pictures(db: omma.Client) -> None:
@@ -61,7 +64,7 @@ def test_boxes_are_sent_with_pictures(db: omma.Client) -> None:
 def test_wrong_boxes_are_explained(photos: omma.Collection) -> None:
     with pytest.raises(errors.InvalidArgumentError, match="not pixels"):
         photos.search(draw(1), box=(10, 20, 50, 40))
-    with pytest.raises(errors.InvalidArgumentError, match="needs either a picture or like="):
+    with pytest.raises(errors.InvalidArgumentError, match="needs either a picture or image_id="):
         photos.search(text="a lamp", box=CORNER)
     with pytest.raises(errors.InvalidArgumentError, match=r"must be \(left, top, width, height\)"):
         photos.put("a", draw(1), boxes=CORNER)
@@ -70,7 +73,7 @@ def test_wrong_boxes_are_explained(photos: omma.Collection) -> None:
 
 
 def test_a_model_is_added_as_published(db: omma.Client, photos: omma.Collection) -> None:
-    first, own = photos.info().default_model, db.status().vector_space
-    second = photos.add_model(first, as_published=True).model
-    assert {m.name: m.vector_space for m in photos.info().models.values()} == {first: f"{own}-whole", second: own}
-    assert photos.add_model(first, as_published=True).model == second
+    first, own = photos.info().default_field, db.status().vector_space
+    second = photos.add_model(first, as_published=True).field
+    assert {m.name: m.vector_space for m in photos.info().fields.values()} == {first: f"{own}-whole", second: own}
+    assert photos.add_model(first, as_published=True).field == second

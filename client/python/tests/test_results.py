@@ -21,7 +21,7 @@ def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
     assert row == {"id": "a", "attribute_id": 7, "attribute_score_": 3, "attribute_score": 4, "colour": "red"}
     (row,) = photos.page().to_pandas().to_dict("records")
     assert row == {"id": "a", "attribute_id": 7, "score": 3, "attribute_score": 4, "colour": "red"}
-    assert list(photos.search(draw(1), where="colour = 'blue'").to_pandas().columns) == ["id", "score"]
+    assert list(photos.search(draw(1), filter="colour = 'blue'").to_pandas().columns) == ["id", "score"]
 
 
 def through_pickle(value: Any) -> Any:
@@ -37,7 +37,7 @@ def test_results_and_errors_can_be_copied(photos: omma.Collection, duplicate: Ca
     photos.put("a", draw(1), colour="red")
     with pytest.warns(UserWarning, match="zyxgrblfx"):
         hits = photos.search(draw(1), text="zyxgrblfx a cat")
-    found: list[Any] = [hits, photos.page(), photos.get("a", embedding=True), photos.facet("colour"), photos.info()]
+    found: list[Any] = [hits, photos.page(), photos.get("a", embeddings=True), photos.facet("colour"), photos.info()]
     for one in [*found, photos.ingest([("b", b"no picture")])]:
         same = duplicate(one)
         assert type(same) is type(one) and same == one

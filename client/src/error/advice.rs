@@ -14,7 +14,7 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::CollectionInUse => "switch the alias to another collection, or delete it",
         Reason::AliasNotFound => "`omma alias list` shows all aliases",
         Reason::VectorSpaceMismatch => "send embeddings, or add a model with `omma collection add-model`",
-        Reason::VectorNotFound => "`omma collection get` shows the models and vectors of a collection",
+        Reason::FieldNotFound => "`omma collection get` shows the fields of a collection",
         Reason::ModelNotFound => "`omma model list` shows the cluster's models",
         Reason::ModelNotReady => "`omma status` shows which nodes have loaded it",
         Reason::SubscriptionNotFound => "`omma subscription list` shows those of a collection",

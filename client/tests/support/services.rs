@@ -35,8 +35,8 @@ fn token(state: &State) -> Option<SessionToken> {
 fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> PutResult {
     let id = image.id.clone();
     match state.store.put(collection, image, request_id) {
-        Ok(effect) => PutResult { id, effect: effect.into(), error: None, copies: vec![] },
-        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), copies: vec![] },
+        Ok(effect) => PutResult { id, effect: effect.into(), error: None, duplicates: vec![] },
+        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), duplicates: vec![] },
     }
 }
 
@@ -61,7 +61,7 @@ impl CollectionService for Shared {
         let r = request.into_inner();
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
-        let collection = state.store.create(&r.name, r.vector_space)?;
+        let collection = state.store.create(&r.collection, r.vector_space)?;
         Ok(Response::new(CreateCollectionResponse { collection: Some(collection) }))
     }
 
@@ -69,7 +69,7 @@ impl CollectionService for Shared {
         &self,
         request: Request<GetCollectionRequest>,
     ) -> Result<Response<GetCollectionResponse>, Status> {
-        let collection = self.lock().store.get(&request.get_ref().name)?;
+        let collection = self.lock().store.get(&request.get_ref().collection)?;
         Ok(Response::new(GetCollectionResponse { collection: Some(collection) }))
     }
 
@@ -91,7 +91,7 @@ impl CollectionService for Shared {
     ) -> Result<Response<DeleteCollectionResponse>, Status> {
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
-        state.store.delete_collection(&request.get_ref().name)?;
+        state.store.delete_collection(&request.get_ref().collection)?;
         Ok(Response::new(DeleteCollectionResponse {}))
     }
 
@@ -102,11 +102,14 @@ impl CollectionService for Shared {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
-    async fn add_vector(&self, _: Request<AddVectorRequest>) -> Result<Response<AddVectorResponse>, Status> {
+    async fn add_field(&self, _: Request<AddFieldRequest>) -> Result<Response<AddFieldResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
-    async fn learn_vector(&self, _: Request<LearnVectorRequest>) -> Result<Response<LearnVectorResponse>, Status> {
+    async fn learn_projection(
+        &self,
+        _: Request<LearnProjectionRequest>,
+    ) -> Result<Response<LearnProjectionResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
@@ -117,7 +120,7 @@ impl CollectionService for Shared {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
-    async fn drop_vector(&self, _: Request<DropVectorRequest>) -> Result<Response<DropVectorResponse>, Status> {
+    async fn drop_field(&self, _: Request<DropFieldRequest>) -> Result<Response<DropFieldResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
@@ -241,7 +244,7 @@ impl ImageService for Shared {
 
     async fn get_image(&self, request: Request<GetImageRequest>) -> Result<Response<GetImageResponse>, Status> {
         let r = request.into_inner();
-        let image = self.lock().store.image(&r.collection, &r.id, r.include_embedding)?;
+        let image = self.lock().store.image(&r.collection, &r.id, r.include_embeddings)?;
         Ok(Response::new(GetImageResponse { image: Some(image.ok_or_else(|| no_image(&r.id))?) }))
     }
 
@@ -254,7 +257,7 @@ impl ImageService for Shared {
         state.looked_up += r.ids.len();
         let mut images = Vec::new();
         for id in &r.ids {
-            images.extend(state.store.image(&r.collection, id, r.include_embedding)?);
+            images.extend(state.store.image(&r.collection, id, r.include_embeddings)?);
         }
         Ok(Response::new(BatchGetImagesResponse { images }))
     }
@@ -290,10 +293,15 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
             id: image.id,
             effect: 0,
             error: refused(Reason::DiskFull, "the disk is nearly full"),
-            copies: vec![],
+            duplicates: vec![],
         }
     } else if tries <= state.faults.overloaded {
-        PutResult { id: image.id, effect: 0, error: refused(Reason::Overloaded, "the queue is full"), copies: vec![] }
+        PutResult {
+            id: image.id,
+            effect: 0,
+            error: refused(Reason::Overloaded, "the queue is full"),
+            duplicates: vec![],
+        }
     } else {
         put_one(&mut state, collection, image, &request.request_id)
     };

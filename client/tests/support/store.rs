@@ -7,12 +7,14 @@ use omma_common::topk::TopK;
 use omma_common::vector::normalise;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{
-    AttributeValue, Collection, Embedding, Hit, Image, ListImagesRequest, ListImagesResponse, NamedVector, NewImage,
-    PutEffect, Query, VectorSpace, VectorState, new_image, query,
+    AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image, ListImagesRequest,
+    ListImagesResponse, NewImage, PutEffect, Query, VectorSpace, new_image, query,
 };
 use tonic::Status;
 
 pub const DIMENSION: usize = 64;
+/// The name of each collection's only field.
+const FIELD: &str = "fake";
 
 /// Replaces the encoder: counts the values of byte / 4. Refuses bytes that do not look like a picture.
 pub fn embed(picture: &[u8]) -> Result<Vec<f32>, ApiError> {
@@ -54,27 +56,30 @@ pub fn space() -> VectorSpace {
 
 impl Store {
     pub fn create(&mut self, name: &str, space_asked: Option<VectorSpace>) -> Result<Collection, ApiError> {
-        omma_common::ids::check_collection_name(name).map_err(|e| ApiError::field("name", e))?;
+        omma_common::ids::check_collection_name(name).map_err(|e| ApiError::field("collection", e))?;
         if self.collections.contains_key(name) {
             return Err(ApiError::new(Reason::CollectionExists, format!("the collection {name:?} exists")));
         }
         self.next_uid += 1;
         let vector_space = Some(space_asked.unwrap_or_else(space));
-        let vector = NamedVector {
-            name: "fake".into(),
-            id: 1,
+        let field = Field {
+            name: FIELD.into(),
+            id: 16,
+            kind: FieldKind::Vector.into(),
+            source: omma_common::schema::source::MODEL.into(),
             vector_space: vector_space.clone(),
             model: "fake".into(),
-            state: VectorState::Ready.into(),
-            ..NamedVector::default()
+            state: FieldState::Ready.into(),
+            ..Field::default()
         };
         let collection = Collection {
             name: name.into(),
             uid: self.next_uid,
             create_time: Some(std::time::SystemTime::now().into()),
             vector_space,
-            default_vector: vector.name.clone(),
-            vectors: vec![vector],
+            default_field: FIELD.into(),
+            embedding_field: FIELD.into(),
+            fields: vec![field],
             ..Collection::default()
         };
         self.collections.insert(name.into(), (collection.clone(), BTreeMap::new()));
@@ -95,7 +100,7 @@ impl Store {
         }
         let digest = hasher.finalize().as_bytes().to_vec();
         let mut collection = Collection { image_count: Some(images.len() as u64), digest, ..collection.clone() };
-        collection.vectors[0].image_count = collection.image_count;
+        collection.fields[0].image_count = collection.image_count;
         Ok(collection)
     }
 
@@ -165,7 +170,9 @@ impl Store {
             file_attributes: s.file_attributes.clone(),
             content_digest: s.digest.clone(),
             etag: s.etag(),
-            embedding: embedding.then(|| Embedding { values: s.embedding.clone() }),
+            embeddings: BTreeMap::from_iter(
+                embedding.then(|| (FIELD.into(), Embedding { values: s.embedding.clone() })),
+            ),
             ..Image::default()
         }))
     }
@@ -211,7 +218,7 @@ impl Store {
                 let stored = images.get(id).ok_or_else(|| no_image(id))?;
                 (stored.embedding.clone(), Some(id.as_str()))
             }
-            None | Some(query::Target::Text(_) | query::Target::Mixture(_)) => {
+            None | Some(query::Target::Text(_)) => {
                 return Err(ApiError::field("query.target", "must be set to something that is known here"));
             }
         };

@@ -1,7 +1,8 @@
 //! What coordinators and shard nodes share about duplicates. Pure.
 
-pub mod marks;
 mod merits;
 pub mod relation;
+pub mod stand_ins;
+pub mod state;
 
 pub use merits::Merits;

@@ -1,15 +1,19 @@
 //! Relations between two pictures.
 
-use omma_proto::v1::{CopyKind, Relation};
+use omma_proto::v1::{DuplicateKind, Relation};
 
 /// The relation of two pictures with the same bytes.
 pub fn identical() -> Relation {
-    Relation { kind: CopyKind::Identical.into(), transform: vec![1.0, 0.0, 0.0, 1.0, 0.0, 0.0], ..Relation::default() }
+    Relation {
+        kind: DuplicateKind::Identical.into(),
+        transform: vec![1.0, 0.0, 0.0, 1.0, 0.0, 0.0],
+        ..Relation::default()
+    }
 }
 
 /// Whether one of two pictures of this kind could do for both.
-pub fn is_copy(kind: CopyKind) -> bool {
-    matches!(kind, CopyKind::Identical | CopyKind::SamePicture | CopyKind::PartOf)
+pub fn is_copy(kind: DuplicateKind) -> bool {
+    matches!(kind, DuplicateKind::Identical | DuplicateKind::SamePicture | DuplicateKind::PartOf)
 }
 
 /// Whether two pictures may be in one group. Other shots must show about the same view, as those of a burst do: two products
@@ -18,12 +22,12 @@ pub fn is_close(relation: &Relation) -> bool {
     let &[a, b, c, d, e, f] = &relation.transform[..] else { return false };
     let moved = ((a + c) / 2.0 + e - 0.5).hypot((b + d) / 2.0 + f - 0.5);
     let is_same_view = (0.5..=2.0).contains(&(a * d - b * c)) && moved < 0.25;
-    is_copy(relation.kind()) || (relation.kind() == CopyKind::AnotherShot && is_same_view)
+    is_copy(relation.kind()) || (relation.kind() == DuplicateKind::AnotherShot && is_same_view)
 }
 
 /// The same relation, seen from the other picture.
 pub fn reversed(relation: &Relation) -> Relation {
-    let is_whole = relation.kind() == CopyKind::PartOf && !relation.is_whole;
+    let is_whole = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
     let transform = relation.transform[..].try_into().ok().and_then(inverse).map(Vec::from).unwrap_or_default();
     let (is_edited, other_is_edited) = (relation.other_is_edited, relation.is_edited);
     Relation { is_whole, transform, is_edited, other_is_edited, ..relation.clone() }
@@ -41,13 +45,13 @@ mod tests {
 
     #[test]
     fn a_turned_part_is_reversed() {
-        let (kind, transform) = (CopyKind::PartOf.into(), vec![0.0, 0.5, -0.25, 0.0, 0.75, 0.125]);
+        let (kind, transform) = (DuplicateKind::PartOf.into(), vec![0.0, 0.5, -0.25, 0.0, 0.75, 0.125]);
         let part = Relation { kind, transform, ..Relation::default() };
         let whole = reversed(&part);
         assert_eq!((whole.is_whole, &whole.transform[..]), (true, &[0.0, -4.0, 2.0, 0.0, -0.25, 3.0][..]));
         assert_eq!(reversed(&whole), part);
-        assert!(is_close(&part) && !is_close(&Relation { kind: CopyKind::AnotherShot.into(), ..part }));
-        assert!(is_close(&Relation { kind: CopyKind::AnotherShot.into(), ..identical() }));
+        assert!(is_close(&part) && !is_close(&Relation { kind: DuplicateKind::AnotherShot.into(), ..part }));
+        assert!(is_close(&Relation { kind: DuplicateKind::AnotherShot.into(), ..identical() }));
         assert_eq!(inverse([1.0, 2.0, 2.0, 4.0, 0.0, 0.0]), None);
     }
 }

@@ -19,7 +19,6 @@ use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
     AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition, WithinCondition,
 };
-
 pub use parse::{GRAMMAR, ParseError, parse};
 
 fn of(condition: Condition) -> Filter {
@@ -33,7 +32,7 @@ pub fn equals(attribute: impl Into<String>, value: AttributeValue) -> Filter {
 
 /// The attribute equals one of 1 to 256 values.
 pub fn is_in(attribute: impl Into<String>, values: impl IntoIterator<Item = AttributeValue>) -> Filter {
-    of(Condition::IsIn(InCondition { attribute: attribute.into(), values: values.into_iter().collect() }))
+    of(Condition::In(InCondition { attribute: attribute.into(), values: values.into_iter().collect() }))
 }
 
 fn range(attribute: impl Into<String>, lower: Option<Lower>, upper: Option<Upper>) -> Filter {
@@ -87,5 +86,5 @@ pub fn any_of(filters: impl IntoIterator<Item = Filter>) -> Filter {
 
 /// The filter does not hold.
 pub fn not(filter: Filter) -> Filter {
-    of(Condition::Negation(Box::new(filter)))
+    of(Condition::Not(Box::new(filter)))
 }

@@ -25,7 +25,7 @@ pub use fit::Method;
 pub use hubness::hubs_last;
 pub use interests::{Interest, interests, nearest, turns};
 pub use quality::Quality;
-pub use trial::{Chosen, Learned, MIN_CLASSES, MIN_IMAGES, Trial, learn};
+pub use trial::{Chosen, Evaluation, Learned, MIN_CLASSES, MIN_IMAGES, learn};
 
 /// Embeddings as columns.
 type Matrix = nalgebra::DMatrix<f32>;

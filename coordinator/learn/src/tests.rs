@@ -37,7 +37,7 @@ fn the_analysis_is_chosen_if_there_will_be_no_other_classes() {
     let chosen = learned.chosen.unwrap();
     assert_eq!((chosen.trial.method, chosen.numbers.len()), (Some(Method::Lda), DIMENSION * 8));
     assert_eq!(
-        learned.trials.iter().map(|trial| trial.method).collect::<Vec<_>>(),
+        learned.evaluations.iter().map(|trial| trial.method).collect::<Vec<_>>(),
         [None, Some(Method::Whitening), Some(Method::Lda)]
     );
 }
@@ -54,6 +54,6 @@ fn nothing_is_chosen_that_is_not_better() {
 #[test]
 fn pairs_and_more_classes_than_dimensions_will_do() {
     let learned = learn(&classes(300, 2, 1.0, 9.0), false);
-    assert!(learned.trials.iter().all(|trial| trial.known_classes.is_none() && trial.new_classes.is_some()));
+    assert!(learned.evaluations.iter().all(|trial| trial.known_classes.is_none() && trial.new_classes.is_some()));
     assert!(learned.chosen.is_some());
 }

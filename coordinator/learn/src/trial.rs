@@ -14,7 +14,7 @@ const MIN_GAIN: f32 = 0.01;
 
 /// How well a method did. A figure is `None` if there are too few images or classes for it.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Trial {
+pub struct Evaluation {
     /// `None`: the embeddings as they are.
     pub method: Option<Method>,
     /// On other images of the classes that it has learned from.
@@ -28,7 +28,7 @@ pub struct Trial {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Chosen {
     /// How it did.
-    pub trial: Trial,
+    pub trial: Evaluation,
     /// The centre, then the rows of the matrix.
     pub numbers: Vec<f32>,
 }
@@ -37,7 +37,7 @@ pub struct Chosen {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Learned {
     /// That of the embeddings as they are, then the best one of each method.
-    pub trials: Vec<Trial>,
+    pub evaluations: Vec<Evaluation>,
     /// `None` if no method is better.
     pub chosen: Option<Chosen>,
 }
@@ -51,29 +51,33 @@ pub fn learn(classes: &[Vec<Vec<f32>>], all_classes: bool) -> Learned {
     let (first, second): (Vec<Class>, Vec<Class>) = classes.iter().map(|class| halves(class)).unzip();
     let (of_known, (first_classes, second_classes)) = (qualities(&first, &second), halves(&classes));
     let of_new = qualities(&first_classes, &second_classes);
-    let trial =
-        |((method, shrinkage), (known_classes, new_classes))| Trial { method, known_classes, new_classes, shrinkage };
-    let all: Vec<Trial> = settings().zip(of_known.into_iter().zip(of_new)).map(trial).collect();
-    let merit = |trial: &Trial| merit(trial, &all[0], all_classes);
-    let best = |of: &dyn Fn(&Trial) -> bool| {
+    let trial = |((method, shrinkage), (known_classes, new_classes))| Evaluation {
+        method,
+        known_classes,
+        new_classes,
+        shrinkage,
+    };
+    let all: Vec<Evaluation> = settings().zip(of_known.into_iter().zip(of_new)).map(trial).collect();
+    let merit = |trial: &Evaluation| merit(trial, &all[0], all_classes);
+    let best = |of: &dyn Fn(&Evaluation) -> bool| {
         all.iter()
             .filter(|trial| of(trial))
             .max_by(|a, b| merit(a).partial_cmp(&merit(b)).unwrap_or(std::cmp::Ordering::Equal))
             .copied()
     };
     let methods = [None, Some(Method::Whitening), Some(Method::Lda)];
-    let trials = methods.iter().filter_map(|method| best(&|trial| trial.method == *method)).collect();
+    let evaluations = methods.iter().filter_map(|method| best(&|trial| trial.method == *method)).collect();
     let chosen = best(&|trial| merit(trial).0).and_then(|trial| {
         let scatter = Scatter::of(&classes)?;
         let whitening = scatter.whitening(trial.shrinkage)?;
         let projection = if trial.method == Some(Method::Lda) { scatter.lda(&whitening)? } else { whitening };
         Some(Chosen { trial, numbers: projection.numbers() })
     });
-    Learned { trials, chosen }
+    Learned { evaluations, chosen }
 }
 
 /// Whether a trial is better than that of the embeddings as they were `before`, and its mean gain where it counts.
-fn merit(trial: &Trial, before: &Trial, all_classes: bool) -> (bool, f32) {
+fn merit(trial: &Evaluation, before: &Evaluation, all_classes: bool) -> (bool, f32) {
     let precision = |quality: Option<Quality>| quality.map_or(0.0, |quality| quality.mean_average_precision);
     let known = before.known_classes.map(|_| precision(trial.known_classes) - precision(before.known_classes));
     let new = before.new_classes.map(|_| precision(trial.new_classes) - precision(before.new_classes));

@@ -6,11 +6,13 @@ use std::sync::LazyLock;
 
 use axum::http::Method;
 
-use super::table::Table;
-use super::{
-    aliases, backup, cluster, collections, delete, delete_matching, duplicates, events, get, jobs, learn, list, models,
-    nodes, projections, put, recommend, search, subscriptions, vectors,
-};
+use super::backup::{restore, snapshots};
+use super::call::table::Table;
+use super::cluster::{self, models, nodes};
+use super::collections::{aliases, fields, learn, manage as collections, projections};
+use super::images::{delete, delete_matching, ingest, put, read};
+use super::subscriptions::{events, manage as subscriptions};
+use super::{duplicates, jobs, search};
 use crate::access::Role::{Admin, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
 use crate::http;
@@ -29,7 +31,7 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
     of_the_cluster(&mut table);
     of_collections(&mut table);
     of_models(&mut table);
-    of_vectors_and_jobs(&mut table);
+    of_fields_and_jobs(&mut table);
     of_duplicates(&mut table);
     of_learning(&mut table);
     of_subscriptions(&mut table);
@@ -48,18 +50,18 @@ fn of_images(t: &mut Table) {
     t.in_collection(Write, put::put_images, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
         .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
-    t.ingest(Write).route(POST, "/v1/collections/{collection}/ingest", http::ingest::ingest());
-    t.in_collection(Read, get::get_image, |m| CollectionOrAlias(&m.collection))
+    ingest::row::add_stream(t, Write).route(POST, "/v1/collections/{collection}/ingest", http::ingest::ingest());
+    t.in_collection(Read, read::get_image, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/images/{id}")
         .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail());
-    t.in_collection(Read, get::batch_get_images, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Read, read::batch_get_images, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/get");
-    t.in_collection(Read, list::list_images, |m| CollectionOrAlias(&m.collection)).route(
+    t.in_collection(Read, read::list_images, |m| CollectionOrAlias(&m.collection)).route(
         GET,
         "/v1/collections/{collection}/images",
         http::images::list(),
     );
-    t.in_collection(Read, list::count_images, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Read, read::count_images, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/count");
     t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/delete")
@@ -69,11 +71,13 @@ fn of_images(t: &mut Table) {
 }
 
 fn of_backups(t: &mut Table) {
-    t.in_collection(Admin, backup::begin, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Admin, snapshots::begin, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/backup");
-    t.in_collection(Admin, backup::read, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Admin, snapshots::read, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/backup");
-    t.in_collection(Admin, backup::restore, |m| Scope::of(&m.collection, m.collection_uid))
+    t.in_collection(Admin, restore::images, |m| Scope::of(&m.collection, m.collection_uid))
+        .plain(POST, "/v1/collections/{collection}/restore/images");
+    t.call(Admin, restore::collection, |m| Collection(&m.collection))
         .plain(POST, "/v1/collections/{collection}/restore");
 }
 
@@ -91,14 +95,14 @@ fn of_the_cluster(t: &mut Table) {
 /// Changes take no alias: they could meet a collection of the same name that was created just now.
 fn of_collections(t: &mut Table) {
     t.call(Read, collections::list, |_| Deferred).plain(GET, "/v1/collections");
-    t.call(Read, collections::get, |m| CollectionOrAlias(&m.name)).plain(GET, "/v1/collections/{collection}");
-    t.call(Admin, collections::create, |m| Collection(&m.name)).plain(PUT, "/v1/collections/{collection}");
-    t.call(Admin, collections::update, |m| Collection(&m.name)).plain(PATCH, "/v1/collections/{collection}");
-    t.call(Admin, collections::delete, |m| Collection(&m.name)).plain(DELETE, "/v1/collections/{collection}");
+    t.call(Read, collections::get, |m| CollectionOrAlias(&m.collection)).plain(GET, "/v1/collections/{collection}");
+    t.call(Admin, collections::create, |m| Collection(&m.collection)).plain(PUT, "/v1/collections/{collection}");
+    t.call(Admin, collections::update, |m| Collection(&m.collection)).plain(PATCH, "/v1/collections/{collection}");
+    t.call(Admin, collections::delete, |m| Collection(&m.collection)).plain(DELETE, "/v1/collections/{collection}");
     t.call(Read, aliases::list, |_| Deferred).plain(GET, "/v1/aliases");
     t.call(Admin, aliases::set, |m| Collection(&m.collection)).plain(PUT, "/v1/aliases/{alias}");
-    t.call(Admin, aliases::delete, |m| Collection(&m.name)).plain(DELETE, "/v1/aliases/{alias}");
-    t.call(Read, aliases::get, |m| CollectionOrAlias(&m.name)).plain(GET, "/v1/aliases/{alias}");
+    t.call(Admin, aliases::delete, |m| Collection(&m.alias)).plain(DELETE, "/v1/aliases/{alias}");
+    t.call(Read, aliases::get, |m| CollectionOrAlias(&m.alias)).plain(GET, "/v1/aliases/{alias}");
 }
 
 fn of_models(t: &mut Table) {
@@ -110,10 +114,10 @@ fn of_models(t: &mut Table) {
 
 /// A job's collection is only known from the metadata, so the handlers check the right to it. Whoever may start a job may
 /// follow it.
-fn of_vectors_and_jobs(t: &mut Table) {
-    t.call(Admin, vectors::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/vectors");
-    t.call(Admin, vectors::drop, |m| Collection(&m.collection))
-        .plain(DELETE, "/v1/collections/{collection}/vectors/{vector}");
+fn of_fields_and_jobs(t: &mut Table) {
+    t.call(Admin, fields::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/fields");
+    t.call(Admin, fields::drop, |m| Collection(&m.collection))
+        .plain(DELETE, "/v1/collections/{collection}/fields/{field}");
     t.call(Read, jobs::list, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs");
     t.call(Read, jobs::get, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs/{job_id}");
     t.call(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
@@ -129,20 +133,20 @@ fn of_duplicates(t: &mut Table) {
         .plain(GET, "/v1/collections/{collection}/duplicates");
     t.in_collection(Write, duplicates::decide, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/duplicates/decisions");
-    t.in_collection(Read, duplicates::search_copies, |m| CollectionOrAlias(&m.collection))
-        .route(POST, "/v1/collections/{collection}/copies", http::copies::by_body())
-        .route(GET, "/v1/collections/{collection}/copies", http::copies::by_parameters());
-    t.in_collection(Read, duplicates::list_copies, |m| CollectionOrAlias(&m.collection))
-        .plain(GET, "/v1/collections/{collection}/copies/{reference}");
+    t.in_collection(Read, duplicates::search_duplicates, |m| CollectionOrAlias(&m.collection))
+        .route(POST, "/v1/collections/{collection}/duplicates/search", http::duplicates::by_body())
+        .route(GET, "/v1/collections/{collection}/duplicates/search", http::duplicates::by_parameters());
+    t.in_collection(Read, duplicates::compare_collections, |m| CollectionOrAlias(&m.collection))
+        .plain(GET, "/v1/collections/{collection}/compare/{reference}");
 }
 
 fn of_learning(t: &mut Table) {
-    t.in_collection(Read, recommend::recommend, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Read, search::recommend, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/recommend");
     t.call(Admin, learn::learn, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/learn");
     t.in_collection(Read, projections::get, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
-        .plain(GET, "/v1/collections/{collection}/vectors/{vector}/projection");
+        .plain(GET, "/v1/collections/{collection}/fields/{field}/projection");
 }
 
 fn of_subscriptions(t: &mut Table) {
@@ -158,7 +162,7 @@ fn of_subscriptions(t: &mut Table) {
         .plain(DELETE, "/v1/collections/{collection}/subscriptions/{subscription}");
     t.in_collection(Read, events::list, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/subscriptions/{subscription}/events");
-    t.follow_events(Read).route(
+    events::add_stream(t, Read).route(
         GET,
         "/v1/collections/{collection}/subscriptions/{subscription}/stream",
         http::events::stream(),
@@ -189,7 +193,7 @@ mod tests {
     #[test]
     fn only_calls_that_read_can_do_without_write_or_admin() {
         for row in &CALLS.rows {
-            let reads = ["Get", "List", "Count", "Search", "Recommend", "Follow"]
+            let reads = ["Get", "List", "Count", "Search", "Recommend", "Follow", "Compare"]
                 .iter()
                 .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
             let is_part = row.rpc.name == "UploadModelFile";

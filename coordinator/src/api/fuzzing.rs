@@ -1,46 +1,8 @@
-//! Fuzz target: gives messages of the public API to their handlers, in a coordinator that knows no cluster.
+//! Fuzz target: gives messages of the public API to their handlers.
 
-use std::sync::{Arc, LazyLock};
-
-use omma_common::error::{ApiError, Reason};
-use omma_common::tls::Dialer;
-use omma_proto::v1 as pb;
 use prost::Message;
-use tokio::runtime::{Builder, Runtime};
-use tonic::Request;
 
-use super::{CALLS, ingest, request_id};
-use crate::access::{Access, Admitted, Caller, ClientId, RequestMemory};
-use crate::cluster_map::{ClusterCache, Collection};
-use crate::config::{AccessArgs, Limits};
-use crate::context::{Context, Coordinator};
-use crate::node_client::Nodes;
-
-type Checked = Result<(), ApiError>;
-
-/// Gives the bytes of a message to the handler of its call.
-pub(super) type Handler = Box<dyn Fn(&[u8]) -> Checked + Send + Sync>;
-
-pub(super) fn handler<M: Message + Default + 'static, T, F>(handler: fn(Context, M) -> F) -> Handler
-where
-    F: Future<Output = Result<T, ApiError>> + 'static,
-{
-    Box::new(move |bytes| handle(bytes, handler))
-}
-
-pub(super) fn in_collection<M, T, F>(handler: fn(Context, Arc<Collection>, Arc<M>) -> F) -> Handler
-where
-    M: Message + Default + 'static,
-    F: Future<Output = Result<T, ApiError>> + 'static,
-{
-    Box::new(move |bytes| handle(bytes, |context, message| handler(context, collection(), Arc::new(message))))
-}
-
-/// Handles one message of the stream of images.
-pub(super) async fn ingest_one(context: Context, into: Arc<Collection>, m: Arc<pb::IngestImagesRequest>) -> Checked {
-    let write = request_id::WriteId::new(&context, &m.collection, &m.request_id)?;
-    ingest::image::put_into(&context, &into, m.image.clone().unwrap_or_default(), &write).await.map(drop)
-}
+use super::CALLS;
 
 /// Gives one message to its handler. The first byte selects its type. An error must be short and name its field.
 ///
@@ -56,61 +18,17 @@ pub fn requests(bytes: &[u8]) {
     }
 }
 
-/// Returns the handler's error, unless the message was good and only the cluster is missing. The transport refuses
-/// bytes that do not decode.
-fn handle<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> Checked
-where
-    M: Message + Default,
-    F: Future<Output = Result<T, ApiError>>,
-{
-    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
-        Builder::new_current_thread().enable_time().build().unwrap_or_else(|error| panic!("no runtime: {error}"))
-    });
-    let Ok(message) = M::decode(bytes) else { return Ok(()) };
-    let handled = RUNTIME.block_on(async { handler(context()?, message).await });
-    handled.map(drop).or_else(|error| if error.reason == Reason::ClusterForming { Ok(()) } else { Err(error) })
-}
-
-/// A coordinator that knows no shard node, so that handlers end after their checks.
-pub(super) fn coordinator() -> Arc<Coordinator> {
-    let cluster = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
-    let access = Access::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
-    let (_, shutdown) = omma_common::shutdown::channel();
-    Arc::new(Coordinator::new(cluster, Limits::default(), access, shutdown))
-}
-
-fn context() -> Result<Context, ApiError> {
-    static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
-    let (client, clients) = (ClientId(0), &COORDINATOR.clients);
-    let (memory, permit) = (RequestMemory::new(clients, client), Arc::new(clients.requests.guard(client.0)));
-    let mut request = Request::new(());
-    request.extensions_mut().insert(Admitted { caller: Arc::new(Caller::unrestricted()), client, memory, permit });
-    Context::new(&COORDINATOR, &request)
-}
-
-fn collection() -> Arc<Collection> {
-    let space = pb::VectorSpace { id: "s".into(), dimension: 2 };
-    let vector = |id, name: &str, model: &str| pb::NamedVector {
-        id,
-        name: name.into(),
-        model: model.into(),
-        vector_space: Some(space.clone()),
-        ..Default::default()
-    };
-    let (vectors, default_vector) = (vec![vector(1, "m", "m"), vector(2, "own", "")], "m".into());
-    let entry = pb::Collection { name: "c".into(), vectors, default_vector, ..Default::default() };
-    Arc::new(Collection { entry, deleting: false, last_vector_id: 2, cluster_id: "x".into() })
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
     use std::path::PathBuf;
 
+    use omma_common::embeddings::Embeddings;
+    use omma_proto::v1 as pb;
     use omma_proto::v1::query::Target;
 
-    use super::super::pages;
     use super::*;
+    use crate::reads::pages;
 
     #[test]
     fn every_file_of_the_corpus_is_harmless() {
@@ -150,20 +68,13 @@ mod tests {
             };
         }
         let (collection, ids) = ("c".to_owned(), vec!["a".to_owned(), "b".to_owned()]);
-        let (request_id, name, node) = ("r".to_owned(), collection.clone(), "shard-0:7701".to_owned());
+        let (request_id, node) = ("r".to_owned(), "shard-0:7701".to_owned());
         let (query, image) = (query(), image());
         let filter = query.filter.clone();
-        let attributes = image.attributes.clone();
-        let embedding = omma_common::vector::to_bytes(&[0.6, 0.8]).to_vec();
-        let stored = pb::BackupImage {
-            id: "a".into(),
-            embeddings: vec![pb::BackupEmbedding { vector: "own".into(), values: embedding.clone() }],
-            embedding,
-            attributes,
-            content_digest: vec![7; 32],
-            thumbnail: Vec::new(),
-            create_time: None,
-        };
+        let attributes = omma_common::schema::values::of_attributes(image.attributes.clone(), Default::default());
+        let values = [("own", Embeddings::from(vec![0.6, 0.8]).to_value()), ("omma.attributes", attributes)];
+        let values = values.map(|(field, value)| pb::BackupValue { field: field.into(), value }).into();
+        let stored = pb::BackupImage { id: "a".into(), values, content_digest: vec![7; 32], create_time: None };
         let vector_space = Some(pb::VectorSpace { id: "s".into(), dimension: 2 });
         seed!(SearchRequest { collection: collection.clone(), query: Some(query.clone()), ..Default::default() });
         seed!(BatchSearchRequest { collection: collection.clone(), queries: vec![query], ..Default::default() });
@@ -175,12 +86,12 @@ mod tests {
         seed!(IngestImagesRequest { collection: collection.clone(), image: Some(image), ..Default::default() });
         seed!(BatchGetImagesRequest { collection: collection.clone(), ids: ids.clone(), ..Default::default() });
         seed!(DeleteImagesRequest { collection: collection.clone(), ids, ..Default::default() });
-        seed!(CreateCollectionRequest { name: name.clone(), vector_space, ..Default::default() });
+        seed!(CreateCollectionRequest { collection: collection.clone(), vector_space, ..Default::default() });
         seed!(ListCollectionsRequest { page_size: 5, page_token: pages::write_token(b"c") });
         seed!(ListMovesRequest { page_size: 5, page_token: pages::write_token(b"3") });
         seed!(GetImageRequest { collection: collection.clone(), id: "a".into(), ..Default::default() });
-        seed!(GetCollectionRequest { name: name.clone() });
-        seed!(DeleteCollectionRequest { name, ..Default::default() });
+        seed!(GetCollectionRequest { collection: collection.clone() });
+        seed!(DeleteCollectionRequest { collection: collection.clone(), ..Default::default() });
         seed!(BeginBackupRequest { collection: collection.clone(), group_ids: vec![1, 2] });
         seed!(ReadBackupRequest {
             collection: collection.clone(),
@@ -212,9 +123,14 @@ mod tests {
             ..Default::default()
         });
         let expiry_attribute = Some("until".to_owned());
-        seed!(UpdateCollectionRequest { name: "c".into(), expiry_attribute, picture_url: None, ..Default::default() });
-        seed!(SetAliasRequest { name: "live".into(), collection: "c".into(), ..Default::default() });
-        seed!(DeleteAliasRequest { name: "live".into(), ..Default::default() });
+        seed!(UpdateCollectionRequest {
+            collection: "c".into(),
+            expiry_attribute,
+            picture_url: None,
+            ..Default::default()
+        });
+        seed!(SetAliasRequest { alias: "live".into(), collection: "c".into(), ..Default::default() });
+        seed!(DeleteAliasRequest { alias: "live".into(), ..Default::default() });
         seed!(ListAliasesRequest {});
         seeds
     }
@@ -231,14 +147,14 @@ mod tests {
         let range = pb::RangeCondition { attribute: "size".into(), lower, upper: None };
         let of = |condition| pb::Filter { condition: Some(condition) };
         let both = pb::FilterList { filters: vec![of(Condition::Equals(equals)), of(Condition::Range(range))] };
-        let filter = Some(of(Condition::Negation(Box::new(of(Condition::AllOf(both))))));
+        let filter = Some(of(Condition::Not(Box::new(of(Condition::AllOf(both))))));
         let target = Some(Target::Embedding(pb::Embedding { values: vec![0.6, 0.8] }));
         let group_by = Some(pb::GroupBy { attribute: "size".into(), max_hits: 2 });
-        let vectors = vec![pb::WeightedVector { name: "own".into(), weight: Some(2.0) }];
+        let fields = vec![pb::WeightedField { name: "own".into(), weight: Some(2.0) }];
         pb::Query {
             target,
             filter,
-            vectors,
+            fields,
             k: 10,
             min_score: Some(0.5),
             min_relevance: None,

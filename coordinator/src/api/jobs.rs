@@ -10,11 +10,12 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{JobEntry, JobPart, MetadataRefusal, RequestIdentity, SetJobState};
 use omma_proto::v1::{self as pb, JobKind, JobState};
 
-use super::propose::{other_refusal, propose};
-use super::request_id::identity;
-use super::validate;
+use super::call::propose::propose;
+use super::call::refusals::other_refusal;
 use crate::access::{Role, Scope};
+use crate::api::call::request_id::identity;
 use crate::context::Context;
+use crate::validate;
 
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
     let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
@@ -69,7 +70,7 @@ async fn set_state(
     job_id: u64,
     state: JobState,
 ) -> Result<pb::Job, ApiError> {
-    if read(context, job_id).await?.kind() == JobKind::FillVector {
+    if read(context, job_id).await?.kind() == JobKind::Backfill {
         context.caller.check_role(Role::Admin)?;
     }
     let set = SetJobState { job_id, state: state.into(), time: Some(SystemTime::now().into()) };
@@ -97,10 +98,10 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
     // Until all groups have reported, nobody knows how much there is to do.
     let is_known = job.parts.iter().all(|part| part.group_id != 0);
     let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second).ok().filter(|_| is_known);
-    let problem = job.parts.iter().find(|part| is_running && !part.problem.is_empty());
+    let problem = job.parts.iter().find(|part| is_running && !part.last_error.is_empty());
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
-        Some(Work::FillVector(_)) => JobKind::FillVector,
+        Some(Work::Backfill(_)) => JobKind::Backfill,
         Some(Work::FindDuplicates(_)) => JobKind::FindDuplicates,
         None => JobKind::Unspecified,
     };
@@ -108,7 +109,7 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
         job_id: job.id,
         collection: job.collection.clone(),
         kind: kind.into(),
-        vector: job.vector.clone(),
+        field: job.field.clone(),
         state: job.state,
         done_count: job.done_count,
         remaining_count,
@@ -117,7 +118,9 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
         time_left: time_left.and_then(|left| left.try_into().ok()),
         create_time: job.create_time,
         end_time: job.end_time,
-        problem: problem.map(|part| format!("shard group {}: {}", part.group_id, part.problem)).unwrap_or_default(),
+        last_error: problem
+            .map(|part| format!("shard group {}: {}", part.group_id, part.last_error))
+            .unwrap_or_default(),
         session_token: Some(session.to_token()),
     }
 }

@@ -11,16 +11,18 @@ use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_common::models::own_space_id;
 use omma_common::retry::Backoff;
+use omma_common::schema::FieldView;
 use omma_proto::internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse, ModelTraits, ScoreScale};
-use omma_proto::v1::NamedVector;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 
+use super::Collection;
 use super::leaders::Leaders;
-use super::map::{ClusterMap, Collection, space_id};
+use super::map::ClusterMap;
 use crate::node_client::{NodeClient, Nodes};
 use crate::router::call_leader;
 
@@ -93,18 +95,29 @@ impl ClusterCache {
         self.map.borrow().clone()
     }
 
-    /// The traits of a vector's model or projection; `None` if it has neither, or no node has loaded the model yet.
-    pub(crate) fn traits(&self, vector: &NamedVector) -> Option<ModelTraits> {
-        if let Some(projection) = &vector.projection {
-            let scale = ScoreScale { unrelated: projection.unrelated_score, alike: projection.alike_score };
+    /// The traits of a field's model or projection; `None` if it has neither, or no node has loaded the model yet.
+    pub(crate) fn traits(&self, field: FieldView) -> Option<ModelTraits> {
+        if let Some(projection) = &field.projection {
+            let scale = ScoreScale { unrelated: projection.unrelated_score, alike: projection.match_threshold };
             let pictures = Some(scale).filter(|scale| scale.alike > scale.unrelated);
             return Some(ModelTraits { calibration: Some(Calibration { pictures, texts: None }), takes_words: false });
         }
-        self.traits
-            .lock()
-            .get(omma_common::models::own_space_id(space_id(vector)))
-            .copied()
-            .filter(|_| !vector.model.is_empty())
+        self.traits.lock().get(own_space_id(field.space_id())).copied().filter(|_| field.has_model())
+    }
+
+    /// What the scores of a field mean, as far as that is known.
+    pub(crate) fn calibration(&self, field: FieldView) -> Calibration {
+        self.traits(field).and_then(|traits| traits.calibration).unwrap_or_default()
+    }
+
+    /// The whole metadata from their leader, with the embeddings of the subscriptions of the collection `backup_of`.
+    pub(crate) async fn read_metadata(
+        &self,
+        backup_of: u64,
+        deadline: Deadline,
+    ) -> Result<GetMetadataResponse, ApiError> {
+        let request = GetMetadataRequest { linearizable: true, backup_of, ..Default::default() };
+        call_leader(self, METADATA_GROUP, deadline, request).await
     }
 
     /// The map. Polls for it if there is none yet.
@@ -186,7 +199,7 @@ impl ClusterCache {
     fn metadata_request(&self, linearizable: bool) -> GetMetadataRequest {
         let (known_version, known_cluster_id) =
             self.known_map().map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
-        GetMetadataRequest { linearizable, known_version, known_cluster_id }
+        GetMetadataRequest { linearizable, known_version, known_cluster_id, backup_of: 0 }
     }
 
     async fn poll_all(&self) {

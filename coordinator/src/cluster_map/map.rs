@@ -4,91 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use omma_common::error::{ApiError, Reason};
-use omma_common::ids::{FIRST_VECTOR, GroupId, METADATA_GROUP, NodeId};
+use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOTS, slot_of};
 use omma_proto::internal::v1::{
     Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry,
 };
-use omma_proto::v1::{Model, NamedVector, NodeState, VectorSpace};
+use omma_proto::v1::{Model, NodeState, VectorSpace};
 
+use super::Collection;
 use crate::node_client::NodeRequest;
-
-/// What requests need to know of a collection.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Collection {
-    pub(crate) entry: omma_proto::v1::Collection,
-    pub(crate) deleting: bool,
-    /// Highest id that one of its named vectors has had.
-    pub(crate) last_vector_id: u32,
-    /// Its cluster: in another one, the same uid means another collection.
-    pub(crate) cluster_id: String,
-}
-
-impl Collection {
-    /// The named vector that the request's `field` names.
-    pub(crate) fn vector(&self, field: &str, name: &str) -> Result<&NamedVector, ApiError> {
-        self.entry.vectors.iter().find(|vector| vector.name == name).ok_or_else(|| {
-            let problem = format!("names the vector {name:.64?}; the collection has {}", self.vector_names());
-            ApiError::bad_field(Reason::VectorNotFound, field, problem)
-        })
-    }
-
-    /// The same for a field that cannot name regions.
-    pub(crate) fn whole_vector(&self, field: &str, name: &str) -> Result<&NamedVector, ApiError> {
-        let problem = || format!("names {name:?}, which has only the regions of another vector: name that one");
-        Some(self.vector(field, name)?)
-            .filter(|vector| !vector.regions)
-            .ok_or_else(|| ApiError::field(field, problem()))
-    }
-
-    /// The vector that `vector` is a projection of, or else that itself.
-    pub(crate) fn source_of<'a>(&'a self, vector: &'a NamedVector) -> &'a NamedVector {
-        omma_common::projection::source_of(vector, &self.entry.vectors).unwrap_or(vector)
-    }
-
-    /// The vector of the embedding in `field`, which names none.
-    pub(crate) fn first_vector(&self, field: &str) -> Result<&NamedVector, ApiError> {
-        self.entry.vectors.first().filter(|vector| vector.id == FIRST_VECTOR).ok_or_else(|| {
-            let problem = format!(
-                "must name its vector, since the collection's first one was dropped: it has {}",
-                self.vector_names()
-            );
-            ApiError::bad_field(Reason::InvalidEmbedding, field, problem)
-        })
-    }
-
-    fn vector_names(&self) -> String {
-        self.entry.vectors.iter().map(|vector| vector.name.as_str()).collect::<Vec<_>>().join(", ")
-    }
-
-    /// The header of a request to `group`. Each attempt completes it: [`ClusterMap::for_attempt`].
-    pub(crate) fn header(&self, group: GroupId) -> GroupRequestHeader {
-        GroupRequestHeader {
-            group_id: group,
-            collection_uid: self.entry.uid,
-            vectors: self.entry.vectors.clone(),
-            last_vector_id: self.last_vector_id,
-            quantization: self.entry.quantization,
-            cluster_id: self.cluster_id.clone(),
-            without_thumbnails: self.entry.without_thumbnails,
-            keep_places: self.entry.keep_places,
-            default_vector: self.entry.default_vector.clone(),
-            expiry_attribute: self.entry.expiry_attribute.clone(),
-            ..GroupRequestHeader::default()
-        }
-    }
-}
-
-/// The dimension of a named vector.
-pub(crate) fn dimension(vector: &NamedVector) -> usize {
-    vector.vector_space.as_ref().map_or(0, |space| space.dimension as usize)
-}
-
-/// The id of a named vector's space.
-pub(crate) fn space_id(vector: &NamedVector) -> &str {
-    vector.vector_space.as_ref().map_or("", |space| &space.id)
-}
 
 /// The cluster, at one metadata version.
 #[derive(Debug, Clone)]
@@ -102,11 +26,7 @@ pub(crate) struct ClusterMap {
     /// The collection of each alias. No collection has the name of an alias.
     pub(crate) aliases: BTreeMap<String, String>,
     pub(crate) encoder_space: Option<VectorSpace>,
-    /// All nodes know regions and the vector spaces of whole pictures. During an upgrade, some may not.
-    pub(crate) knows_regions: bool,
-    /// The same of projections and subscriptions.
-    knows_subscriptions: bool,
-    /// Without their embeddings.
+    /// Without their embeddings, unless the map is for a backup.
     subscriptions: Vec<SubscriptionEntry>,
     /// Ordered by name.
     pub(crate) models: Vec<Model>,
@@ -129,12 +49,18 @@ impl ClusterMap {
         let mut request = request.clone();
         if let Some(header) = request.header() {
             header.epoch = self.epoch;
-            // A group that has got its slots since must not get images without the vectors that a job has filled in there.
+            // A group that has got its slots since must not get images without the fields that a job has backfilled there.
             let now = self.by_uid.get(&header.collection_uid).filter(|now| now.cluster_id == header.cluster_id);
-            if let Some(now) = now.filter(|now| {
-                (now.last_vector_id, now.entry.vectors.len()) != (header.last_vector_id, header.vectors.len())
-            }) {
-                (header.vectors, header.last_vector_id) = (now.entry.vectors.clone(), now.last_vector_id);
+            if let Some(now) = now.filter(|now| !now.has_fields_of(header)) {
+                let GroupRequestHeader { fields, last_field_id, default_field, embedding_field, .. } =
+                    now.header(header.group_id);
+                *header = GroupRequestHeader {
+                    fields,
+                    last_field_id,
+                    default_field,
+                    embedding_field,
+                    ..std::mem::take(header)
+                };
             }
             header.now = (!header.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
             header.slots_index = self.groups.get(&header.group_id).map_or(0, |group| group.slots_index);
@@ -177,7 +103,7 @@ impl ClusterMap {
                 let (entry, cluster_id) = (c.collection?, metadata.cluster_id.clone());
                 Some((
                     entry.name.clone(),
-                    Arc::new(Collection { entry, deleting: c.deleting, last_vector_id: c.last_vector_id, cluster_id }),
+                    Arc::new(Collection { entry, deleting: c.deleting, last_field_id: c.last_field_id, cluster_id }),
                 ))
             })
             .collect();
@@ -193,8 +119,6 @@ impl ClusterMap {
             jobs: metadata.jobs,
             aliases: metadata.aliases.into_iter().map(|alias| (alias.name, alias.collection)).collect(),
             encoder_space: metadata.encoder_space.filter(|s| !s.id.is_empty()),
-            knows_regions: metadata.feature_level >= omma_common::limits::REGIONS_FEATURE_LEVEL,
-            knows_subscriptions: metadata.feature_level >= omma_common::limits::SUBSCRIPTIONS_FEATURE_LEVEL,
             subscriptions: metadata.subscriptions,
             moves_paused: metadata.moves_paused,
             slot_moves: metadata.slot_moves,
@@ -211,12 +135,6 @@ impl ClusterMap {
     /// The model that the shard nodes were started with.
     pub(crate) fn default_model(&self) -> Option<&Model> {
         self.models.iter().find(|model| model.vector_space == self.encoder_space)
-    }
-
-    /// Checks that all nodes know projections and subscriptions, which the request's `field` asks for.
-    pub(crate) fn check_upgraded(&self, field: &str) -> Result<(), ApiError> {
-        let problem = "needs a newer version of Omma on some shard nodes: finish the upgrade first";
-        if self.knows_subscriptions { Ok(()) } else { Err(ApiError::field(field, problem)) }
     }
 
     /// The subscriptions of a collection, the oldest first.
@@ -280,9 +198,10 @@ pub(crate) fn slot_count(slots: &[SlotRange]) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use omma_proto::internal::v1 as node;
     use proptest::prelude::*;
+
+    use super::*;
 
     /// Metadata with groups 1.. that own the ranges between `cuts`, on nodes 1 to 3.
     fn metadata(cuts: &[u32]) -> Metadata {

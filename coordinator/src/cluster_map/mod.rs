@@ -2,8 +2,10 @@
 //! fresh.
 
 pub(crate) mod cache;
+mod collection;
 pub(crate) mod leaders;
 pub(crate) mod map;
 
 pub(crate) use cache::ClusterCache;
-pub(crate) use map::{ClusterMap, Collection};
+pub(crate) use collection::Collection;
+pub(crate) use map::ClusterMap;

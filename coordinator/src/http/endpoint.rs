@@ -157,7 +157,7 @@ impl Route {
     fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut fields = properties((self.request)(generator));
         for name in self.path_parameters() {
-            fields.remove(name).or_else(|| fields.remove("name"));
+            fields.remove(name);
         }
         fields.retain(|name, _| !NO_PARAMETERS.contains(&name.as_str()));
         fields

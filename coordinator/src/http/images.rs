@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
+use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_STRINGS, MAX_PUT_IMAGES};
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Content;
@@ -33,13 +33,17 @@ pub(super) struct NewImage {
     id: String,
     #[schemars(with = "Option<json::Base64>")]
     picture: Option<String>,
-    /// For the vector that the collection was created with.
+    /// For the field that the collection was created with.
     embedding: Option<Vec<f32>>,
-    /// By the names of their vectors. Beside a picture, they can only be for vectors without a model.
+    /// By the names of their fields. Beside a picture, they can only be for supplied fields.
     #[serde(deserialize_with = "json::map")]
     embeddings: BTreeMap<String, Vec<f32>>,
-    /// Gives the stored image these embeddings, and leaves all else of it as it is.
-    amend: bool,
+    /// Changes only these parts of the stored image: "attributes", and supplied fields by their names.
+    #[serde(deserialize_with = "json::list_of::<_, _, { MAX_FIELDS + 1 }>")]
+    update_mask: Vec<String>,
+    /// Renames an image: the `carry_over` that it had under its old id.
+    #[schemars(with = "json::Base64")]
+    carry_over: String,
     /// They replace all previous ones.
     #[serde(deserialize_with = "json::attributes")]
     attributes: BTreeMap<String, pb::AttributeValue>,
@@ -53,13 +57,13 @@ pub(super) struct NewImage {
     /// Stores the image only if there is none with this id.
     if_absent: bool,
     /// Answers with the copies of the picture that are stored already. Also a parameter beside a picture or a form.
-    find_copies: bool,
+    find_duplicates: bool,
     /// Up to 16 things in the picture, which are its regions in place of a grid.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOXES>")]
     boxes: Vec<JsonBox>,
 }
 
-/// Decodes a picture from base64; `path` is its field.
+/// Decodes a picture or other bytes from base64; `path` is its field.
 pub(super) fn decoded(picture: &str, path: &str) -> Result<Bytes, ApiError> {
     let bytes = BASE64.decode(picture).map_err(|e| ApiError::field(path, format!("is not valid base64: {e}")))?;
     Ok(bytes.into())
@@ -74,7 +78,9 @@ impl NewImage {
             (None, None) => None,
             _ => return Err(ApiError::field(format!("{path}embedding"), "cannot be combined with a picture")),
         };
-        let Self { id, attributes, file_attributes, reencode, if_match, if_absent, amend, find_copies, .. } = self;
+        let Self {
+            id, attributes, file_attributes, reencode, if_match, if_absent, update_mask, find_duplicates, ..
+        } = self;
         let if_match = if_match.map(|etag| conditions::etag(&format!("{path}if_match"), &etag)).transpose()?;
         let (if_match, embeddings) = (if_match.unwrap_or_default(), named(self.embeddings));
         Ok(pb::NewImage {
@@ -86,8 +92,9 @@ impl NewImage {
             if_match,
             if_absent,
             embeddings,
-            amend,
-            find_copies,
+            update_mask,
+            find_duplicates,
+            carry_over: decoded(&self.carry_over, &format!("{path}carry_over"))?.into(),
             boxes: self.boxes.into_iter().map(|given| given.0).collect(),
         })
     }
@@ -120,14 +127,14 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
-        if ["if_match", "if_absent", "reencode", "amend", "boxes"].contains(&name.as_str()) {
+        if ["if_match", "if_absent", "reencode", "update_mask", "carry_over", "boxes"].contains(&name.as_str()) {
             let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
             return Err(ApiError::field(name, advice));
         }
         let unreadable = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
         match (name.as_str(), text.trim_start().starts_with('{')) {
-            ("find_copies", _) => {
-                image.find_copies = text.parse().map_err(|_| ApiError::field(name, "must be true or false"))?;
+            ("find_duplicates", _) => {
+                image.find_duplicates = text.parse().map_err(|_| ApiError::field(name, "must be true or false"))?;
             }
             ("attributes", true) => {
                 let Attributes(several) = serde_json::from_str(text).map_err(unreadable)?;
@@ -189,7 +196,7 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     }
     let image = |file: &FormFile| pb::NewImage {
         attributes: common.attributes.clone(),
-        find_copies: common.find_copies,
+        find_duplicates: common.find_duplicates,
         ..picture(&file.name, file.data.clone())
     };
     Ok(form.files.iter().map(image).collect())

@@ -7,7 +7,7 @@ mod boxes;
 mod call;
 pub(crate) mod cluster;
 mod conditions;
-pub(crate) mod copies;
+pub(crate) mod duplicates;
 mod endpoint;
 pub(crate) mod events;
 mod failure;

@@ -71,9 +71,7 @@ impl RestRequest {
         }
         for (name, text) in &self.path {
             let value = typed(name, &[text], self.known.path.get(name).unwrap_or(&Value::Null))?;
-            if !add::<T>(&mut fields, name, value.clone())? {
-                add::<T>(&mut fields, "name", value)?;
-            }
+            add::<T>(&mut fields, name, value)?;
         }
         // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.
         let header = |name| self.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
@@ -122,15 +120,15 @@ fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> 
     value.ok_or_else(|| ApiError::field(name, format!("cannot be {:?}", texts.concat())))
 }
 
-/// Adds a field if `T` has it, and returns whether it has. All fields of `T` must have a default.
-fn add<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<bool, ApiError> {
+/// Adds a field if `T` has it. All fields of `T` must have a default.
+fn add<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), ApiError> {
     match T::deserialize(&json!({ name: value })) {
         Ok(_) => drop(fields.insert(name.to_owned(), value)),
         // Only the text of serde's error tells this case.
-        Err(error) if error.to_string().starts_with("unknown field") => return Ok(false),
+        Err(error) if error.to_string().starts_with("unknown field") => {}
         Err(error) => return Err(ApiError::field(name, format!("cannot be read: {error}"))),
     }
-    Ok(true)
+    Ok(())
 }
 
 /// The error for a parameter that has several values.

@@ -1,7 +1,7 @@
 //! The routes of searches.
 
 use omma_common::error::ApiError;
-use omma_common::limits::{MAX_QUERIES, MAX_VECTORS};
+use omma_common::limits::{MAX_QUERIES, MAX_TERMS, MAX_VECTOR_FIELDS};
 use omma_proto::v1::query::Target;
 use omma_proto::{json, v1 as pb};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -14,10 +14,7 @@ use super::images::decoded;
 use super::request::{RestRequest, repeated};
 use super::response::{Answer, json_response};
 
-/// Most parts of one query.
-const MAX_PARTS: usize = 16;
-
-/// What to search for: one of `picture`, `embedding`, `like`, `text` and `parts`.
+/// What to search for: one of `picture`, `embedding`, `image_id`, `text` and `terms`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Query")]
@@ -26,17 +23,17 @@ struct JsonQuery {
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
     /// The id of a stored image, which is not among the hits.
-    like: Option<String>,
+    image_id: Option<String>,
     /// Words that describe the images.
     text: Option<String>,
     /// Only this part of the picture, or of the stored image, is the query.
     r#box: Option<JsonBox>,
     /// Up to 16 targets, which are added up by their weights.
-    #[serde(deserialize_with = "json::list_of::<_, _, MAX_PARTS>")]
-    parts: Vec<QueryTermJson>,
-    /// The named vectors to compare: up to 8, which give one ranking. Empty: the collection's default vector.
-    #[serde(deserialize_with = "json::list_of::<_, _, MAX_VECTORS>")]
-    vectors: Vec<WeightedVector>,
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_TERMS>")]
+    terms: Vec<JsonTerm>,
+    /// The fields to compare: up to 8, which give one ranking. Empty: the collection's default field.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_VECTOR_FIELDS>")]
+    fields: Vec<WeightedField>,
     /// Number of hits: 1 to 1000; 0 means 10.
     k: u32,
     /// Only finds images whose attributes satisfy it.
@@ -54,77 +51,77 @@ struct JsonQuery {
     /// 1 to 1000; 0 means 1.
     group_size: u32,
     /// Only the best hit of each group of duplicates.
-    distinct: bool,
+    collapse_duplicates: bool,
     /// Also finds duplicates that were hidden.
-    hidden: bool,
+    include_hidden: bool,
     /// Compares only whole images, even if the collection has regions.
     without_regions: bool,
     /// Returns the attributes of the hits.
-    attributes: bool,
+    include_attributes: bool,
 }
 
-/// A named vector in a query.
+/// A field in a query.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct WeightedVector {
+struct WeightedField {
     name: String,
     /// 0.001 to 100. Absent: 1.
     weight: Option<f32>,
 }
 
-impl WeightedVector {
+impl WeightedField {
     fn parse(text: &str) -> Result<Self, ApiError> {
         let (name, weight) = text.split_once(':').map_or((text, None), |(name, weight)| (name, Some(weight)));
-        let wrong = |_| ApiError::field("vector", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
+        let wrong = |_| ApiError::field("field", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
         Ok(Self { name: name.to_owned(), weight: weight.map(str::parse).transpose().map_err(wrong)? })
     }
 }
 
-/// How a query string or a form says [`JsonQuery::vectors`].
+/// How a query string or a form says [`JsonQuery::fields`].
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-struct VectorParameters {
-    /// A named vector to compare, as `NAME` or `NAME:WEIGHT`. Several give one ranking.
-    vector: Vec<String>,
+struct FieldParameters {
+    /// A field to compare, as `NAME` or `NAME:WEIGHT`. Several give one ranking.
+    field: Vec<String>,
 }
 
 /// The schema of all parameters of a search.
 fn parameters(generator: &mut SchemaGenerator) -> Schema {
     let mut all = properties(JsonQuery::json_schema(generator));
-    all.extend(properties(VectorParameters::json_schema(generator)));
+    all.extend(properties(FieldParameters::json_schema(generator)));
     json_schema!({ "properties": all })
 }
 
-/// One part of a query with several.
+/// One term of a query with several.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-#[schemars(rename = "QueryPart")]
-struct QueryTermJson {
+#[schemars(rename = "Term")]
+struct JsonTerm {
     #[schemars(with = "Option<json::Base64>")]
     picture: Option<String>,
     embedding: Option<Vec<f32>>,
-    like: Option<String>,
+    image_id: Option<String>,
     text: Option<String>,
     r#box: Option<JsonBox>,
     /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
     weight: Option<f32>,
 }
 
-impl QueryTermJson {
-    /// `path` is the part's field, followed by a dot.
-    fn message(self, path: &str) -> Result<pb::WeightedTarget, ApiError> {
-        use pb::weighted_target::Target;
+impl JsonTerm {
+    /// `path` is the term's field, followed by a dot.
+    fn message(self, path: &str) -> Result<pb::Term, ApiError> {
+        use pb::term::Target;
         let picture = self.picture.map(|text| decoded(&text, &format!("{path}picture"))).transpose()?;
         let embedding = self.embedding.map(|values| Target::Embedding(pb::Embedding { values }));
         let all =
-            [picture.map(Target::Picture), embedding, self.like.map(Target::ImageId), self.text.map(Target::Text)];
+            [picture.map(Target::Picture), embedding, self.image_id.map(Target::ImageId), self.text.map(Target::Text)];
         let mut given = all.into_iter().flatten();
         let target = given.next();
         if given.next().is_some() {
             let problem = "is an alternative to picture, embedding and text: give only one of these four";
-            return Err(ApiError::field(format!("{path}like"), problem));
+            return Err(ApiError::field(format!("{path}image_id"), problem));
         }
-        Ok(pb::WeightedTarget { target, weight: self.weight, r#box: self.r#box.map(|given| given.0) })
+        Ok(pb::Term { target, weight: self.weight, r#box: self.r#box.map(|given| given.0) })
     }
 }
 
@@ -134,12 +131,12 @@ impl JsonQuery {
         Self {
             picture: self.picture.or(other.picture),
             embedding: self.embedding.or(other.embedding),
-            like: self.like.or(other.like),
+            image_id: self.image_id.or(other.image_id),
             text: self.text.or(other.text),
             r#box: self.r#box.or(other.r#box),
             without_regions: self.without_regions || other.without_regions,
-            parts: self.parts,
-            vectors: if self.vectors.is_empty() { other.vectors } else { self.vectors },
+            terms: self.terms,
+            fields: if self.fields.is_empty() { other.fields } else { self.fields },
             k: if self.k == 0 { other.k } else { self.k },
             filter: self.filter.or(other.filter),
             min_score: self.min_score.or(other.min_score),
@@ -148,34 +145,28 @@ impl JsonQuery {
             diversity: self.diversity.or(other.diversity),
             group_by: self.group_by.or(other.group_by),
             group_size: if self.group_size == 0 { other.group_size } else { self.group_size },
-            distinct: self.distinct || other.distinct,
-            hidden: self.hidden || other.hidden,
-            attributes: self.attributes || other.attributes,
+            collapse_duplicates: self.collapse_duplicates || other.collapse_duplicates,
+            include_hidden: self.include_hidden || other.include_hidden,
+            include_attributes: self.include_attributes || other.include_attributes,
         }
     }
 
     /// `path` is the query's field, followed by a dot.
     fn message(self, path: &str) -> Result<pb::Query, ApiError> {
-        let Self { picture, embedding, like, text, .. } = self;
-        let whole = QueryTermJson { picture, embedding, like, text, ..Default::default() }.message(path)?;
-        let target = match (whole.target, self.parts.is_empty()) {
-            (target, true) => target.map(Target::from),
-            (None, false) => {
-                let part = |(i, part): (usize, QueryTermJson)| part.message(&format!("{path}parts[{i}]."));
-                let parts = self.parts.into_iter().enumerate().map(part).collect::<Result<_, _>>()?;
-                Some(Target::Mixture(pb::Mixture { parts }))
-            }
-            _ => return Err(ApiError::field(format!("{path}parts"), "cannot be combined with another target")),
-        };
+        let Self { picture, embedding, image_id, text, .. } = self;
+        let whole = JsonTerm { picture, embedding, image_id, text, ..Default::default() }.message(path)?;
+        let term = |(i, term): (usize, JsonTerm)| term.message(&format!("{path}terms[{i}]."));
+        let (target, terms) =
+            (whole.target.map(Target::from), self.terms.into_iter().enumerate().map(term).collect::<Result<_, _>>()?);
         if self.group_by.is_none() && self.group_size != 0 {
             return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
         }
         let group_by = self.group_by.map(|attribute| pb::GroupBy { attribute, max_hits: self.group_size });
-        let vectors =
-            self.vectors.into_iter().map(|WeightedVector { name, weight }| pb::WeightedVector { name, weight });
+        let fields = self.fields.into_iter().map(|WeightedField { name, weight }| pb::WeightedField { name, weight });
         Ok(pb::Query {
             target,
-            vectors: vectors.collect(),
+            terms,
+            fields: fields.collect(),
             k: self.k,
             min_score: self.min_score,
             min_relevance: self.min_relevance,
@@ -183,8 +174,8 @@ impl JsonQuery {
             diversity: self.diversity,
             filter: self.filter,
             group_by,
-            distinct: self.distinct,
-            include_hidden: self.hidden,
+            collapse_duplicates: self.collapse_duplicates,
+            include_hidden: self.include_hidden,
             r#box: self.r#box.map(|given| given.0),
             without_regions: self.without_regions,
         })
@@ -196,8 +187,8 @@ impl JsonQuery {
 fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     rest_request.check_names()?;
     let mut wanted: JsonQuery = rest_request.parameters()?;
-    let VectorParameters { vector } = rest_request.parameters()?;
-    wanted.vectors = vector.iter().map(|text| WeightedVector::parse(text)).collect::<Result<_, _>>()?;
+    let FieldParameters { field } = rest_request.parameters()?;
+    wanted.fields = field.iter().map(|text| WeightedField::parse(text)).collect::<Result<_, _>>()?;
     if rest_request.is_json() {
         let body = rest_request.json::<JsonQuery>()?;
         // To ignore one of two filters would find images that the client has excluded.
@@ -206,7 +197,7 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
         }
         wanted = body.or(wanted);
     }
-    let include_attributes = wanted.attributes;
+    let include_attributes = wanted.include_attributes;
     let mut query = wanted.message("")?;
     let picture = match &rest_request.form {
         Some(form) if !form.files.is_empty() => Some(form.only_picture()?),
@@ -214,14 +205,14 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
         _ => None,
     };
     if let Some(picture) = picture {
-        if query.target.is_some() {
-            let problem = "cannot be combined with text or like here: send them as \"parts\" in JSON";
+        if query.target.is_some() || !query.terms.is_empty() {
+            let problem = "cannot be combined with text or image_id here: send them as \"terms\" in JSON";
             return Err(ApiError::field("picture", problem));
         }
         query.target = Some(Target::Picture(picture));
     }
-    if query.target.is_none() {
-        return Err(ApiError::field("picture", "is missing, and so are text, embedding, like and parts: give one"));
+    if query.target.is_none() && query.terms.is_empty() {
+        return Err(ApiError::field("picture", "is missing, and so are text, embedding, image_id and terms: give one"));
     }
     Ok(pb::SearchRequest { query: Some(query), include_attributes, ..rest_request.parameters()? })
 }
@@ -257,7 +248,7 @@ async fn serve_batch(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
         let Queries { queries } = rest_request.json()?;
         // The protocol has one setting for all queries.
-        let include_attributes = queries.iter().any(|query| query.attributes);
+        let include_attributes = queries.iter().any(|query| query.include_attributes);
         let queries = queries.into_iter().enumerate().map(|(i, query)| query.message(&format!("queries[{i}].")));
         let queries = queries.collect::<Result<_, _>>()?;
         Ok(pb::BatchSearchRequest { queries, include_attributes, ..rest_request.parameters()? })

@@ -154,15 +154,15 @@ async fn message<M: prost::Message + Default>(method: &str, path: &str, body: &'
 }
 
 #[tokio::test]
-async fn vectors_and_jobs_can_be_named_in_addresses() {
-    let vector = |name: &str, weight| pb::WeightedVector { name: name.into(), weight };
-    let search = "/v1/collections/photos/search?like=a&vector=one&vector=two:0.5";
+async fn fields_and_jobs_can_be_named_in_addresses() {
+    let field = |name: &str, weight| pb::WeightedField { name: name.into(), weight };
+    let search = "/v1/collections/photos/search?image_id=a&field=one&field=two:0.5";
     for (body, expected) in [
-        ("", vec![vector("one", None), vector("two", Some(0.5))]),
-        (r#"{"vectors": [{"name": "three", "weight": 2}]}"#, vec![vector("three", Some(2.0))]),
+        ("", vec![field("one", None), field("two", Some(0.5))]),
+        (r#"{"fields": [{"name": "three", "weight": 2}]}"#, vec![field("three", Some(2.0))]),
     ] {
         let request: pb::SearchRequest = message("POST", search, body).await.unwrap();
-        assert_eq!(request.query.unwrap().vectors, expected);
+        assert_eq!(request.query.unwrap().fields, expected);
     }
     let put = "/v1/collections/photos/images/a?embeddings=%7B%22mine%22:[0.5]%7D";
     let image = message::<pb::PutImagesRequest>("PUT", put, "a picture").await.unwrap().images.remove(0);
@@ -189,18 +189,18 @@ async fn errors_name_what_is_wrong_in_a_body() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, arrived) = api(&[&key]);
     for (path, body, status, says) in [
-        ("search?k=many", r#"{"like": "a"}"#, 400, "k cannot be"),
-        ("search?k=-1", r#"{"like": "a"}"#, 400, "k cannot be read"),
-        ("search", r#"{"like": "a", "picture": ""}"#, 400, "like"),
-        ("search", r#"{"lik": "a"}"#, 400, "lik"),
-        ("search?k=1&k=2", r#"{"like": "a"}"#, 400, "k is given more than once"),
-        ("search?filter=a%3D1", r#"{"like": "a", "filter": "b = 1"}"#, 400, "filter is given more than once"),
+        ("search?k=many", r#"{"image_id": "a"}"#, 400, "k cannot be"),
+        ("search?k=-1", r#"{"image_id": "a"}"#, 400, "k cannot be read"),
+        ("search", r#"{"image_id": "a", "picture": ""}"#, 400, "image_id"),
+        ("search", r#"{"image": "a"}"#, 400, "`image`"),
+        ("search?k=1&k=2", r#"{"image_id": "a"}"#, 400, "k is given more than once"),
+        ("search?filter=a%3D1", r#"{"image_id": "a", "filter": "b = 1"}"#, 400, "filter is given more than once"),
         ("images", r#"{"images": [{"id": "a", "picture": "!"}]}"#, 400, "images[0].picture"),
         ("images", r#"{"images": [{"id": "a", "attributes": {"a": null}}]}"#, 400, "null"),
-        ("search?attributes=1", r#"{"like": "a"}"#, 400, "attributes cannot be"),
-        ("search?vector=a:much", r#"{"like": "a"}"#, 400, "NAME:WEIGHT"),
-        ("search", r#"{"like": "a", "vectors": [{"weight": 2}]}"#, 400, "name"),
-        ("search?group_size=2", r#"{"like": "a"}"#, 400, "needs group_by"),
+        ("search?include_attributes=1", r#"{"image_id": "a"}"#, 400, "include_attributes cannot be"),
+        ("search?field=a:much", r#"{"image_id": "a"}"#, 400, "NAME:WEIGHT"),
+        ("search", r#"{"image_id": "a", "fields": [{"weight": 2}]}"#, 400, "name"),
+        ("search?group_size=2", r#"{"image_id": "a"}"#, 400, "needs group_by"),
         ("delete", r#"{"collection": "other", "ids": ["a"]}"#, 400, "collection does not belong"),
         ("delete", r#"["other", ["a"]]"#, 400, "body"),
         ("delete", "[", 400, "body"),

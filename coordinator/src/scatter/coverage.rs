@@ -35,8 +35,8 @@ pub(crate) fn coverage(asked: usize, failures: &[(GroupId, ApiError)]) -> Covera
 
 /// Accepts an answer that is complete, or one that is partial if that is allowed and any group answered.
 pub(crate) fn accept(asked: usize, failures: &[(GroupId, ApiError)], allow_partial: bool) -> Result<(), ApiError> {
-    // The search is repeated with the vectors that are left, also if other groups still had this one.
-    if let Some((_, dropped)) = failures.iter().find(|(_, error)| error.reason == Reason::VectorNotFound) {
+    // The search is repeated with the fields that are left, also if other groups still had this one.
+    if let Some((_, dropped)) = failures.iter().find(|(_, error)| error.reason == Reason::FieldNotFound) {
         return Err(dropped.clone());
     }
     if failures.is_empty() || (allow_partial && failures.len() < asked) {

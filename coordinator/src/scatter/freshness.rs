@@ -13,6 +13,11 @@ pub(crate) struct Freshness {
 }
 
 impl Freshness {
+    /// A read with it sees all acknowledged writes.
+    pub(crate) fn linearizable() -> Self {
+        Self { consistency: Consistency::Linearizable, session: Session::default() }
+    }
+
     /// The applied index that a replica of `group` must have reached.
     pub(crate) fn min_applied_index(&self, group: GroupId) -> u64 {
         match self.consistency {

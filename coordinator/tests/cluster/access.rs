@@ -17,7 +17,6 @@ use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::v1 as pb;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
 use prost::Message;
-
 use tonic::metadata::MetadataValue;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
@@ -155,7 +154,7 @@ async fn jobs_are_shown_to_their_collections_and_filled_vectors_are_for_admins()
     let job = |id, collection: &str| JobEntry {
         id,
         collection: collection.into(),
-        work: Some(Work::FillVector(2)),
+        work: Some(Work::Backfill(17)),
         ..Default::default()
     };
     {
@@ -207,7 +206,7 @@ async fn an_alias_gives_no_rights_and_takes_none() {
         with(&all).call("CreateCollection", name).await.unwrap();
     }
     let set = async |header: &str, name: &str, collection: &str| {
-        let request = pb::SetAliasRequest { name: name.into(), collection: collection.into(), ..Default::default() };
+        let request = pb::SetAliasRequest { alias: name.into(), collection: collection.into(), ..Default::default() };
         CollectionServiceClient::new(with(header).link()).set_alias(request).await.map(drop)
     };
     let denied = Some(Reason::PermissionDenied);

@@ -38,7 +38,7 @@ impl Clients {
     }
 
     pub async fn create(&mut self, name: &str) -> pb::Collection {
-        let request = pb::CreateCollectionRequest { name: name.into(), ..Default::default() };
+        let request = pb::CreateCollectionRequest { collection: name.into(), ..Default::default() };
         self.collections.create_collection(request).await.unwrap().into_inner().collection.unwrap()
     }
 

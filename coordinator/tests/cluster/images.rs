@@ -65,11 +65,11 @@ async fn images_are_got_and_deleted(clients: &mut Clients) {
     let get = |id: &str| pb::GetImageRequest {
         collection: "c".into(),
         id: id.into(),
-        include_embedding: true,
+        include_embeddings: true,
         ..Default::default()
     };
     let got = clients.images.get_image(get("v0")).await.unwrap().into_inner().image.unwrap();
-    assert_eq!(got.embedding.unwrap().values[0], 1.0);
+    assert_eq!(got.embeddings["test"].values[0], 1.0);
     let batch = pb::BatchGetImagesRequest {
         collection: "c".into(),
         ids: vec!["v5".into(), "no".into(), "v1".into()],
@@ -86,7 +86,7 @@ async fn images_are_got_and_deleted(clients: &mut Clients) {
     assert_eq!(clients.images.delete_images(delete).await.unwrap().into_inner().deleted_count, 2);
     let error = clients.images.get_image(get("v3")).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::ImageNotFound));
-    let get = pb::GetCollectionRequest { name: "c".into() };
+    let get = pb::GetCollectionRequest { collection: "c".into() };
     assert_eq!(
         clients.collections.get_collection(get).await.unwrap().into_inner().collection.unwrap().image_count(),
         39
@@ -162,7 +162,8 @@ async fn invalid_requests_are_refused_and_store_nothing() {
 async fn a_picture_needs_the_encoders_space() {
     let (_cluster, mut clients) = ready().await;
     let space = pb::VectorSpace { id: "mine".into(), dimension: 4 };
-    let create = pb::CreateCollectionRequest { name: "own".into(), vector_space: Some(space), ..Default::default() };
+    let create =
+        pb::CreateCollectionRequest { collection: "own".into(), vector_space: Some(space), ..Default::default() };
     clients.collections.create_collection(create).await.unwrap();
     let request = pb::PutImagesRequest {
         collection: "own".into(),

@@ -10,6 +10,7 @@ use omma_proto::v1 as pb;
 use tonic::{Request, Response, Status};
 
 use super::fake_node::FakeNode;
+use super::{FIELD, State};
 
 #[tonic::async_trait]
 impl MetadataService for FakeNode {
@@ -37,6 +38,7 @@ impl MetadataService for FakeNode {
             metadata,
             leaders: leaders.collect(),
             traits: Default::default(),
+            sources: Vec::new(),
         }))
     }
 
@@ -46,8 +48,14 @@ impl MetadataService for FakeNode {
     ) -> Result<Response<node::ProposeMetadataResponse>, Status> {
         self.lead(0)?;
         let mut state = self.state.lock();
-        let metadata = &mut state.metadata;
-        let outcome = apply(metadata, request.into_inner().command.unwrap().command.unwrap());
+        let State { metadata, done, .. } = &mut *state;
+        let node::MetadataCommand { command, request } = request.into_inner().command.unwrap();
+        let request = request.map(|request| (request.caller, request.request_id));
+        let earlier = request.as_ref().and_then(|request| done.get(request)).cloned().map(Outcome::Done);
+        let outcome = earlier.unwrap_or_else(|| apply(metadata, command.unwrap()));
+        if let (Some(request), Outcome::Done(collection)) = (request, &outcome) {
+            done.insert(request, collection.clone());
+        }
         metadata.version += 1;
         let version = metadata.version;
         let outcome = node::MetadataOutcome { outcome: Some(outcome), version, first_command: None, job_id: 0 };
@@ -75,7 +83,7 @@ fn position(metadata: &node::Metadata, name: &str) -> Option<usize> {
 /// Applies a command like a metadata group, as far as the tests need it.
 fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
     match command {
-        Command::CreateCollection(c) => create_collection(metadata, c),
+        Command::CreateCollection(c) => create_collection(metadata, c.collection.unwrap()),
         Command::MarkCollectionDeleting(m) if metadata.aliases.iter().any(|alias| alias.collection == m.name) => {
             refusal(node::MetadataRefusal::HasAlias)
         }
@@ -118,34 +126,18 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
     }
 }
 
-fn create_collection(metadata: &mut node::Metadata, c: node::CreateCollection) -> Outcome {
-    match position(metadata, &c.name) {
-        Some(i) if metadata.collections[i].request_id == c.request_id => {
-            Outcome::Done(metadata.collections[i].collection.clone().unwrap())
-        }
+fn create_collection(metadata: &mut node::Metadata, mut collection: pb::Collection) -> Outcome {
+    match position(metadata, &collection.name) {
         Some(i) if metadata.collections[i].deleting => refusal(node::MetadataRefusal::CollectionDeleting),
         Some(_) => refusal(node::MetadataRefusal::CollectionExists),
         None => {
-            let pb::NewVector { name, model, vector_space, .. } = c.vectors[0].clone();
-            let collection = pb::Collection {
-                name: c.name,
-                uid: metadata.next_collection_uid,
-                vector_space: vector_space.clone(),
-                default_vector: name.clone(),
-                vectors: vec![pb::NamedVector { id: 1, name, model, vector_space, ..Default::default() }],
-                create_time: c.create_time,
-                image_count: None,
-                quantization: c.quantization,
-                expiry_attribute: c.expiry_attribute,
-                ..Default::default()
-            };
+            (collection.uid, collection.fields[0].id) = (metadata.next_collection_uid, FIELD);
+            collection.vector_space = collection.fields[0].vector_space.clone();
             metadata.next_collection_uid += 1;
             metadata.collections.push(node::CollectionEntry {
-                last_subscription_id: 0,
                 collection: Some(collection.clone()),
-                deleting: false,
-                last_vector_id: 1,
-                request_id: c.request_id,
+                last_field_id: FIELD,
+                ..Default::default()
             });
             Outcome::Done(collection)
         }

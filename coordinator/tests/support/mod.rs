@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 use clap::Parser;
+use fake_node::FakeNode;
 use omma_common::shutdown::{Shutdown, Trigger, channel};
 use omma_common::slot::slot_of;
 use omma_coordinator::{Args, run};
@@ -29,11 +30,11 @@ use tokio::task::JoinHandle;
 use tonic::transport::server::TcpIncoming;
 use tower::BoxError;
 
-use fake_node::FakeNode;
-
 pub const NODES: u64 = 3;
 pub const GROUPS: u32 = 3;
 pub const DIMENSION: u32 = 4;
+/// The id of each collection's only added field.
+pub const FIELD: u32 = 16;
 
 /// The faults and call counts of one node.
 #[derive(Debug, Default)]
@@ -57,6 +58,8 @@ type Records = BTreeMap<(u64, String), (Vec<f32>, BTreeMap<String, pb::Attribute
 #[derive(Debug, Default)]
 pub struct State {
     pub metadata: node::Metadata,
+    /// The answers of the metadata group, by caller and request id.
+    pub done: HashMap<(u64, String), pb::Collection>,
     pub leaders: HashMap<u32, (u64, u64)>,
     pub records: HashMap<u32, Records>,
     pub applied: HashMap<u32, u64>,

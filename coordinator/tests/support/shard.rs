@@ -3,15 +3,27 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
+use omma_common::file_attributes::Attributes;
+use omma_common::schema::built_in::ATTRIBUTES;
+use omma_common::schema::values::{self, Values};
 use omma_common::vector;
 use omma_proto::internal::v1 as node;
+use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::shard_service_server::ShardService;
 use omma_proto::v1 as pb;
 use tonic::{Request, Response, Status};
 
 use super::fake_node::{FakeNode, bad_picture, embed};
-use super::{GROUPS, NODES};
+use super::{FIELD, GROUPS, NODES};
+
+/// The values of a record in the `wanted` fields.
+fn values_of(wanted: &[u32], embedding: &[f32], attributes: &Attributes) -> Values {
+    let attributes = values::of_attributes(attributes.clone(), Default::default());
+    let all = [(FIELD, Embeddings::from(embedding.to_vec()).to_value()), (ATTRIBUTES, attributes)];
+    all.into_iter().filter(|(field, _)| wanted.contains(field)).collect()
+}
 
 #[tonic::async_trait]
 impl ShardService for FakeNode {
@@ -62,9 +74,9 @@ impl ShardService for FakeNode {
         let mut state = self.state.lock();
         let records = state.records.entry(header.group_id).or_default();
         let images = request.ids.iter().filter_map(|id| {
-            let (values, attributes) = records.get(&(header.collection_uid, id.clone()))?.clone();
-            let embedding = request.include_embedding.then_some(pb::Embedding { values });
-            Some(pb::Image { id: id.clone(), attributes, embedding, ..Default::default() })
+            let (embedding, attributes) = records.get(&(header.collection_uid, id.clone()))?;
+            let values = values_of(&request.field_ids, embedding, attributes);
+            Some(node::GroupImage { id: id.clone(), values, ..Default::default() })
         });
         Ok(Response::new(node::GetImagesResponse { images: images.collect() }))
     }
@@ -86,23 +98,25 @@ impl ShardService for FakeNode {
             return Err(ApiError::new(Reason::SlotsMoved, "by a newer map").into());
         }
         let records = state.records.entry(header.group_id).or_default();
-        let search = |node::GroupQuery { vectors, k, .. }: &node::GroupQuery| {
-            let query = vector::from_bytes(&vectors[0].embedding).unwrap();
-            let of_collection = records.iter().filter(|((uid, _), _)| *uid == header.collection_uid);
+        let search = |node::GroupQuery { retrievers, limit, excluded_ids, .. }: &node::GroupQuery| {
+            let Some(Kind::Knn(knn)) = &retrievers[0].kind else { panic!("{retrievers:?}") };
+            let query = vector::from_bytes(&knn.embedding).unwrap();
+            let of_collection =
+                records.iter().filter(|((uid, id), _)| *uid == header.collection_uid && !excluded_ids.contains(id));
             let mut hits: Vec<_> = of_collection
                 .map(|((_, id), (v, attributes))| node::GroupHit {
                     id: id.clone(),
                     score: v.iter().zip(&query).map(|(a, b)| a * b).sum(),
-                    attributes: if request.include_attributes { attributes.clone() } else { BTreeMap::new() },
-                    r#box: None,
+                    values: values_of(&request.field_ids, v, attributes),
+                    ..Default::default()
                 })
                 .collect();
             hits.sort_by(|a, b| b.score.total_cmp(&a.score).then(a.id.cmp(&b.id)));
-            hits.truncate(*k as usize);
-            node::GroupHits { hits }
+            hits.truncate(*limit as usize);
+            node::GroupHits { hits, own_hits: Vec::new() }
         };
         let hits = request.queries.iter().map(search).collect();
-        Ok(Response::new(node::SearchGroupResponse { hits, applied_index, unseen_counts: BTreeMap::new() }))
+        Ok(Response::new(node::SearchGroupResponse { hits, applied_index, ..Default::default() }))
     }
 
     async fn encode_text(
@@ -175,10 +189,24 @@ impl ShardService for FakeNode {
         Ok(Response::new(node::LocatePictureResponse::default()))
     }
 
-    async fn find_copies(
+    async fn change_duplicates(
         &self,
-        _: Request<node::FindCopiesRequest>,
-    ) -> Result<Response<node::FindCopiesResponse>, Status> {
+        _: Request<node::ChangeDuplicatesRequest>,
+    ) -> Result<Response<node::ChangeDuplicatesResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn get_stand_ins(
+        &self,
+        _: Request<node::GetStandInsRequest>,
+    ) -> Result<Response<node::GetStandInsResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
+    async fn match_pictures(
+        &self,
+        _: Request<node::MatchPicturesRequest>,
+    ) -> Result<Response<node::MatchPicturesResponse>, Status> {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
@@ -197,7 +225,7 @@ impl ShardService for FakeNode {
         self.inject_faults().await?;
         let embedding = embed(&request.into_inner().picture).ok_or_else(bad_picture)?;
         Ok(Response::new(node::EncodePictureResponse {
-            embedding: vector::to_bytes(&embedding),
+            embeddings: Some(Embeddings::from(embedding).to_message(false)),
             decode_micros: 5,
             queue_micros: 6,
             inference_micros: 7,
@@ -270,7 +298,7 @@ impl ShardService for FakeNode {
             records.keys().for_each(|(uid, _)| *counts.entry((*group, *uid)).or_default() += 1);
         }
         let collections = counts.into_iter().map(|((group_id, collection_uid), image_count)| node::CollectionCount {
-            vector_counts: [(1, image_count)].into(),
+            field_counts: [(FIELD, image_count)].into(),
             group_id,
             collection_uid,
             image_count,

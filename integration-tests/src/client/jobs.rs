@@ -1,4 +1,4 @@
-//! Calls about named vectors and jobs, which are repeated until they have an outcome.
+//! Calls about fields and jobs, which are repeated until they have an outcome.
 
 use std::time::Duration;
 
@@ -18,25 +18,24 @@ impl Client {
         JobServiceClient::new(self.link())
     }
 
-    /// Adds the vector of one of the cluster's models. Returns the id of its job.
+    /// Adds the field of one of the cluster's models. Returns the id of its job.
     ///
     /// # Errors
     /// If that is refused.
     pub async fn add_model(&self, collection: &str, model: &str, background: bool) -> Result<u64> {
-        let vector = Some(NewVector { model: model.to_owned(), background, ..NewVector::default() });
-        let request = AddVectorRequest { collection: collection.to_owned(), vector, request_id: request_id() };
-        let answer = retrying("AddVector", PATIENCE, || async { self.collections().add_vector(request.clone()).await });
+        let field = Some(Field { model: model.to_owned(), background, ..Field::default() });
+        let request = AddFieldRequest { collection: collection.to_owned(), field, request_id: request_id() };
+        let answer = retrying("AddField", PATIENCE, || async { self.collections().add_field(request.clone()).await });
         Ok(answer.await?.into_inner().job_id)
     }
 
-    /// Drops a named vector.
+    /// Drops a field.
     ///
     /// # Errors
     /// If that is refused.
-    pub async fn drop_vector(&self, collection: &str, vector: &str) -> Result<()> {
-        let request =
-            DropVectorRequest { collection: collection.into(), vector: vector.into(), request_id: request_id() };
-        retrying("DropVector", PATIENCE, || async { self.collections().drop_vector(request.clone()).await })
+    pub async fn drop_field(&self, collection: &str, field: &str) -> Result<()> {
+        let request = DropFieldRequest { collection: collection.into(), field: field.into(), request_id: request_id() };
+        retrying("DropField", PATIENCE, || async { self.collections().drop_field(request.clone()).await })
             .await
             .map(drop)
     }
@@ -65,7 +64,7 @@ impl Client {
     pub async fn all_images(&self, collection: &str) -> Result<Vec<Image>> {
         let collection = collection.to_owned();
         let mut request =
-            ListImagesRequest { collection, include_embedding: true, page_size: 1000, ..Default::default() };
+            ListImagesRequest { collection, include_embeddings: true, page_size: 1000, ..Default::default() };
         let mut images = Vec::new();
         loop {
             let page = retrying("ListImages", PATIENCE, || async { self.images().list_images(request.clone()).await });

@@ -36,7 +36,7 @@ pub async fn read_all(client: &Client, collection: &str, seen: &Records) -> Resu
         let request = BatchGetImagesRequest {
             collection: collection.to_owned(),
             ids: ids.to_vec(),
-            include_embedding: true,
+            include_embeddings: true,
             ..Default::default()
         };
         let start = seen.history.now();

@@ -239,7 +239,7 @@ impl Worker {
         let message = GetImageRequest {
             collection: self.seen.collection.clone(),
             id: id.to_owned(),
-            include_embedding: true,
+            include_embeddings: true,
             include_thumbnail: false,
             consistency: consistency.into(),
             session_tokens: tokens.to_vec(),

@@ -100,7 +100,7 @@ impl World {
         for (number, (query, (least, only_marked))) in queries.iter().zip(WANTED).enumerate() {
             let create = CreateSubscriptionRequest {
                 collection: COLLECTION.into(),
-                name: format!("s{number}"),
+                subscription: format!("s{number}"),
                 embedding: Some(Embedding { values: query.clone() }),
                 min_score: Some(least),
                 filter: only_marked.then(|| omma_common::filter::exists(MARK)),
@@ -192,7 +192,7 @@ impl World {
         const ROUNDING: f32 = 1e-5;
         let (least, only_marked) = WANTED[number];
         let mut scores = BTreeMap::<&str, Vec<f32>>::new();
-        events.iter().for_each(|event| scores.entry(&event.id).or_default().push(event.score));
+        events.iter().for_each(|event| scores.entry(&event.image_id).or_default().push(event.score));
         for write in writes.iter().filter(|write| write.is_marked || !only_marked) {
             let score = values::dot(&write.embedding, &self.queries[number]);
             let own = scores.entry(&write.id).or_default();

@@ -12,6 +12,7 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use omma_client::Omma;
+use omma_common::embeddings::Embeddings;
 use omma_proto::v1::*;
 use rand::RngExt;
 
@@ -81,12 +82,12 @@ impl World {
         }
         let pictures = (0..PICTURES as u64).map(|n| pictures::jpeg(&pictures::draw(n, 64, 48), 80));
         let pictures = pictures.collect::<Result<Vec<_>>>()?;
-        let regions = NewVector { regions: true, background: true, ..NewVector::default() };
-        let mut vectors = MODELS.map(|model| NewVector { model: model.to_owned(), ..NewVector::default() }).to_vec();
-        vectors.push(NewVector { background: false, ..regions.clone() });
+        let regions = Field { source: "regions".into(), background: true, ..Field::default() };
+        let mut fields = MODELS.map(|model| Field { model: model.to_owned(), ..Field::default() }).to_vec();
+        fields.push(Field { background: false, ..regions.clone() });
         client
             .collections()
-            .create_collection(CreateCollectionRequest { name: REFERENCE.into(), vectors, ..Default::default() })
+            .create_collection(CreateCollectionRequest { collection: REFERENCE.into(), fields, ..Default::default() })
             .await?;
         let references = pictures.iter().enumerate().map(|(n, picture)| picture_image(&n.to_string(), picture.clone()));
         client.store(REFERENCE, references.collect(), PATIENCE).await?;
@@ -101,7 +102,7 @@ impl World {
         for some in (0..images + DOOMED).map(image).collect::<Vec<_>>().chunks(100) {
             client.store(COLLECTION, some.to_vec(), PATIENCE).await?;
         }
-        omma.add_vector(COLLECTION, regions).await?;
+        omma.add_field(COLLECTION, regions).await?;
         client.add_model(COLLECTION, MODELS[2], true).await?;
         Ok(Self { seed, images, clients, pictures, has_ended: AtomicBool::new(false) })
     }
@@ -150,7 +151,7 @@ impl World {
             if self.has_ended.load(Ordering::Relaxed) {
                 return Ok(fills);
             }
-            client.drop_vector(COLLECTION, model).await?;
+            client.drop_field(COLLECTION, model).await?;
         }
     }
 
@@ -184,9 +185,10 @@ impl World {
                 moves.slot_moves.is_empty() && status.groups.len() == cluster.shape().groups + 1,
                 "slots still move"
             );
-            let found = client.collections().get_collection(GetCollectionRequest { name: COLLECTION.into() }).await?;
+            let found =
+                client.collections().get_collection(GetCollectionRequest { collection: COLLECTION.into() }).await?;
             let found = found.into_inner().collection.unwrap_or_default();
-            ensure!(found.vectors.iter().all(|vector| vector.image_count == found.image_count), "{found:?}");
+            ensure!(found.fields.iter().all(|vector| vector.image_count == found.image_count), "{found:?}");
             Ok(())
         };
         cluster.wait_until("all images have all vectors", PATIENCE, is_at_rest).await?;
@@ -199,7 +201,7 @@ impl World {
             let reference = &references[&picture.to_string()];
             ensure!(image.content_digest == reference.content_digest, "{} does not have its last picture", image.id);
             for model in MODELS {
-                let [own, right] = [image, reference].map(|of| of.embeddings.get(model).or(of.embedding.as_ref()));
+                let [own, right] = [image, reference].map(|of| of.embeddings.get(model));
                 let cosine = own.zip(right).map_or(0.0, |(own, right)| values::dot(&own.values, &right.values));
                 ensure!(cosine > 0.9999, "{} has a stale vector of {model}: the cosine is {cosine}", image.id);
             }
@@ -226,8 +228,11 @@ async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f
             let ReadBackupResponse { images, next_page_token: page_token } =
                 backups.read_backup(request.clone()).await?.into_inner();
             for image in images {
-                let found = image.embeddings.iter().find(|embedding| embedding.vector.ends_with("-regions"));
-                all.insert(image.id, omma_common::vector::from_bytes(&found.context("no regions")?.values)?);
+                let found = image.values.iter().find(|value| value.field.ends_with("-regions"));
+                let parts = Embeddings::from_value(&found.context("no regions")?.value)?.parts.into_iter();
+                let numbers =
+                    parts.flat_map(|(at, numbers)| [at.left, at.top, at.width, at.height].into_iter().chain(numbers));
+                all.insert(image.id, numbers.collect());
             }
             next = (!page_token.is_empty()).then_some(ReadBackupRequest { page_token, ..request });
         }

@@ -42,7 +42,7 @@ pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a A
 /// If the attributes and the embedding have different values.
 pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
     let value = of_attributes(&image.attributes).ok_or_else(|| format!("{image:?} has no value"))?;
-    let stored = image.embedding.as_ref().map(|e| e.values.as_slice()).unwrap_or_default();
+    let stored = image.embeddings.values().next().map(|e| e.values.as_slice()).unwrap_or_default();
     match dot(&vector(seed, value), stored) >= SAME {
         true => Ok(value),
         false => Err(format!("{image:?} has another value's embedding")),
@@ -56,8 +56,9 @@ pub fn dot(a: &[f32], b: &[f32]) -> f32 {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use omma_proto::v1::Embedding;
+
+    use super::*;
 
     #[test]
     fn a_value_is_told_by_both_and_torn_images_are_noticed() {
@@ -65,7 +66,7 @@ mod tests {
         let stored = |vector| Image {
             id: "a".to_owned(),
             attributes: new.attributes.clone(),
-            embedding: Some(Embedding { values: vector }),
+            embeddings: [("default".to_owned(), Embedding { values: vector })].into(),
             ..Default::default()
         };
         assert_eq!(of_image(1, &stored(vector(1, 7))), Ok(7));

@@ -38,10 +38,11 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
 
     let name = names[0].clone();
     client.store(&name, vec![vector_image("a", vec![1.0, 0.0])], PATIENCE).await?;
-    let old = client.collections().get_collection(GetCollectionRequest { name: name.clone() }).await?.into_inner();
+    let old =
+        client.collections().get_collection(GetCollectionRequest { collection: name.clone() }).await?.into_inner();
     client
         .collections()
-        .delete_collection(DeleteCollectionRequest { name: name.clone(), ..Default::default() })
+        .delete_collection(DeleteCollectionRequest { collection: name.clone(), ..Default::default() })
         .await?;
     Refusal::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
         .is(Reason::CollectionNotFound, "")?;

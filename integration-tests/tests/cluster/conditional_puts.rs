@@ -82,7 +82,7 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("conditions", Some(2)).await?;
     let update = UpdateCollectionRequest {
-        name: "conditions".into(),
+        collection: "conditions".into(),
         expiry_attribute: Some("until".into()),
         ..Default::default()
     };

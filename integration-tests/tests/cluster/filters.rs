@@ -91,11 +91,11 @@ fn filters() -> Vec<(Filter, Meaning)> {
     let colours = InCondition { attribute: "colour".to_owned(), values: vec![text("red"), text("blue"), text("pink")] };
     vec![
         (equals("colour", text("red")), |w| w.colour == "red"),
-        (of(Condition::IsIn(colours)), |w| w.colour != "green"),
+        (of(Condition::In(colours)), |w| w.colour != "green"),
         // Integers and floats compare by value.
         (range("price", None, Some(Upper::LessThan(integer(5)))), |w| w.price < 5.0),
         (range("stock", Some(Lower::AtLeast(value(Kind::FloatValue(89.5)))), None), |w| w.stock >= 90),
-        (of(Condition::Negation(Box::new(in_stock()))), |w| w.stock == 0),
+        (of(Condition::Not(Box::new(in_stock()))), |w| w.stock == 0),
         (of(Condition::AllOf(list(vec![cats(), equals("colour", text("green"))]))), |w| {
             w.tags.contains(&"cat") && w.colour == "green"
         }),

@@ -27,7 +27,7 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
     let vectors: Vec<_> = (0..100).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
     let all = || vectors.iter().enumerate().map(|(i, vector)| vector_image(&format!("i{i}"), vector.clone())).collect();
     client.store(COLLECTION, all(), PATIENCE).await?;
-    let shown = client.collections().get_collection(GetCollectionRequest { name: COLLECTION.to_owned() }).await?;
+    let shown = client.collections().get_collection(GetCollectionRequest { collection: COLLECTION.to_owned() }).await?;
     let memory = shown.into_inner().collection.context("no collection")?.memory_bytes();
     ensure!((100 * 2 * DIMENSION as u64..300_000).contains(&memory), "{memory} bytes");
 

@@ -1,10 +1,10 @@
-//! Learned vectors and recommendations, from the command line and between nodes.
+//! Learned fields and recommendations, from the command line and between nodes.
 
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::integer;
-use omma_client::proto::{LearnVectorRequest, NewImage, NewVector, Projection, RecommendRequest, VectorSpace};
+use omma_client::proto::{Field, LearnProjectionRequest, NewImage, Projection, RecommendRequest, VectorSpace};
 use omma_common::vector::to_bytes;
 use omma_integration_tests::client::{ids, request_id, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -56,13 +56,13 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     home.says("learn --label kind", "It is the default now")?;
     omma.put_images("photos", images(200..210)).await?;
     ensure!([found("--id 3")?, found("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
-    home.fails("collection drop-vector photos default", "drop that first")?;
+    home.fails("collection drop-field photos default", "drop that first")?;
 
     let recommended = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
     let turns = classes(&recommended, "id");
     let (counts, first) =
         (['1', '2', '7'].map(|class| turns.matches(class).count()), BTreeSet::from_iter(turns.chars().take(3)));
-    ensure!(counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "because_of") == turns, "{recommended}");
+    ensure!(counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "seed_id") == turns, "{recommended}");
     home.says("recommend 1 gone", "Ignored 1 id")?;
     home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;
@@ -73,7 +73,7 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     home.says("restore --from backups", "")?;
     omma.put_images("photos", images(210..220)).await?;
     ensure!(found("--id 213")? == "3".repeat(10));
-    home.says("collection drop-vector photos learned", "The default is default")?;
+    home.says("collection drop-field photos learned", "The default is default")?;
     Ok(())
 }
 
@@ -95,7 +95,7 @@ async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -
             likes,
             dislikes,
             k,
-            distinct,
+            collapse_duplicates: distinct,
             diversity,
             ..Default::default()
         };
@@ -114,26 +114,27 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
     let home = Home::start("projected_pictures").await?;
     home.says("index pictures", "")?;
     let omma = home.client().await?;
-    let source = omma.get_collection("photos").await?.vectors.remove(0);
+    let source = omma.get_collection("photos").await?.fields.remove(0);
     let dimension = source.vector_space.context("no vector space")?.dimension as usize;
     // No centre, and the first half of the numbers.
     let numbers = (0..dimension * (1 + dimension / 2)).map(|at| f32::from(at / dimension == at % dimension + 1));
-    let projection = Some(Projection {
-        source: source.name.clone(),
-        numbers: to_bytes(&Vec::from_iter(numbers)),
-        ..Default::default()
-    });
-    let job =
-        omma.add_vector("photos", NewVector { name: "half".into(), projection, ..Default::default() }).await?.job_id;
+    let projection = Some(Projection { weights: to_bytes(&Vec::from_iter(numbers)), ..Default::default() });
+    let job = omma
+        .add_field(
+            "photos",
+            Field { name: "half".into(), input: source.name.clone(), projection, ..Default::default() },
+        )
+        .await?
+        .job_id;
     home.says(&format!("jobs wait {job}"), "")?;
     home.draw(9)?;
     home.says("index pictures", "")?;
     for name in ["2.jpg", "9.jpg"] {
         let found = home.json(&format!("search pictures/{name}"))?;
         let best = &found["hits"][0];
-        ensure!(found["vectors"][0] == "half" && best["id"] == name && best["score"].as_f64() > Some(0.999), "{found}");
+        ensure!(found["fields"][0] == "half" && best["id"] == name && best["score"].as_f64() > Some(0.999), "{found}");
     }
-    ensure!(home.json("search --text dog")?["vectors"][0] == source.name.as_str());
+    ensure!(home.json("search --text dog")?["fields"][0] == source.name.as_str());
     home.says("duplicates", "Looked at 7 images")?;
     Ok(())
 }
@@ -147,11 +148,12 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     cluster.kill(0)?;
     client.store("things", images(200..210), PATIENCE).await?;
     let (collection, label_attribute) = ("things".into(), "kind".into());
-    let request = LearnVectorRequest { collection, label_attribute, request_id: request_id(), ..Default::default() };
-    let first = client.collections().learn_vector(request.clone()).await?.into_inner();
+    let request =
+        LearnProjectionRequest { collection, label_attribute, request_id: request_id(), ..Default::default() };
+    let first = client.collections().learn_projection(request.clone()).await?.into_inner();
     client.store("things", images(210..220), PATIENCE).await?;
-    let again = client.collections().learn_vector(request).await?.into_inner();
-    ensure!((&again.vector, again.job_id) == (&first.vector, first.job_id), "{first:?}, then {again:?}");
+    let again = client.collections().learn_projection(request).await?.into_inner();
+    ensure!((&again.field, again.job_id) == (&first.field, first.job_id), "{first:?}, then {again:?}");
     client.wait_for_job(first.job_id, PATIENCE).await?;
 
     cluster.restart(0)?;
@@ -160,6 +162,6 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     cluster.kill(1)?;
     client.store("things", images(220..240), PATIENCE).await?;
     let found = client.search("things", Target::ImageId("233".into()), 23).await?;
-    ensure!(found.vectors == ["learned"] && ids(&found).iter().all(|id| id.ends_with('3')), "{found:?}");
+    ensure!(found.fields == ["learned"] && ids(&found).iter().all(|id| id.ends_with('3')), "{found:?}");
     Ok(())
 }

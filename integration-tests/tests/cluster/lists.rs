@@ -1,4 +1,4 @@
-//! Lists images in all orders, counts and deletes by filter, and searches with several parts and with grouped hits. Meanwhile
+//! Lists images in all orders, counts and deletes by filter, and searches with several terms and with grouped hits. Meanwhile
 //! images are replaced, added and deleted. There are three shard groups.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,6 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
-use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -93,7 +92,7 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
     };
     tokio::try_join!(write, read)?;
     few_of_each_value(&client, &model, &mut rng).await?;
-    several_parts(&client, &ids).await?;
+    several_terms(&client, &ids).await?;
     delete_cheap(&client, &model).await
 }
 
@@ -162,19 +161,18 @@ async fn few_of_each_value(client: &Client, model: &Model, rng: &mut StdRng) -> 
 }
 
 /// Searches for images that are similar to one image but not to another one.
-async fn several_parts(client: &Client, ids: &[String]) -> Result<()> {
-    let part = |id: &String, weight| WeightedTarget {
-        target: Some(weighted_target::Target::ImageId(id.clone())),
+async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
+    let part = |id: &String, weight| Term {
+        target: Some(term::Target::ImageId(id.clone())),
         weight: Some(weight),
         r#box: None,
     };
-    let parts = vec![part(&ids[0], 1.0), part(&ids[1], -0.5)];
-    let mixture = Some(Target::Mixture(Mixture { parts }));
-    let got = search(client, Query { target: mixture, k: 20, ..Default::default() }).await?;
+    let terms = vec![part(&ids[0], 1.0), part(&ids[1], -0.5)];
+    let got = search(client, Query { terms, k: 20, ..Default::default() }).await?;
     let mut sum = vec![0.0; DIMENSION];
     for (id, weight) in [(&ids[0], 1.0), (&ids[1], -0.5)] {
         let image = client.get(COLLECTION, id).await?.context("it is gone")?;
-        let values = image.embedding.unwrap_or_default().values;
+        let values = image.embeddings["default"].values.clone();
         sum.iter_mut().zip(values).for_each(|(sum, value)| *sum += weight * value);
     }
     let want = search(client, Query { target: Some(by_vector(&sum)), k: 22, ..Default::default() }).await?;
@@ -185,7 +183,7 @@ async fn several_parts(client: &Client, ids: &[String]) -> Result<()> {
 
 async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
     let misspelt = Condition::Exists(ExistsCondition { attribute: "prise".into() });
-    let misspelt = Condition::Negation(Box::new(Filter { condition: Some(misspelt) }));
+    let misspelt = Condition::Not(Box::new(Filter { condition: Some(misspelt) }));
     let filter = Some(Filter { condition: Some(misspelt) });
     let request = DeleteMatchingImagesRequest { collection: COLLECTION.into(), filter, ..Default::default() };
     let refused = client.images().delete_matching_images(request).await;

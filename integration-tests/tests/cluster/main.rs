@@ -47,6 +47,7 @@ mod renewal;
 mod repeated_writes;
 mod rest;
 mod rolling_restart;
+mod seams;
 mod security;
 mod serve;
 mod settings;

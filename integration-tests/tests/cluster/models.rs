@@ -41,7 +41,7 @@ async fn encode(cluster: &Cluster, node: usize, model: &Model, background: bool)
     let (picture, vector_space_id) = (png(&draw(1, 64, 48))?, model.vector_space.clone().context("no space")?.id);
     let request = EncodePictureRequest { picture, vector_space_id, background, ..Default::default() };
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
-    Ok(client.encode_picture(request).await?.into_inner().embedding)
+    Ok(client.encode_picture(request).await?.into_inner().embeddings.context("no embedding")?.whole)
 }
 
 /// Waits until the state of `model` on `node` is as `wanted`.

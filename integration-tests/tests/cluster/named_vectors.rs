@@ -1,4 +1,4 @@
-//! A collection's vectors change while it answers, also through a coordinator that has not heard of the change yet.
+//! A collection's fields change while it answers, also through a coordinator that has not heard of the change yet.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -35,9 +35,9 @@ async fn store(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {
     client.store(NAME, images, PATIENCE).await.map(drop)
 }
 
-async fn search(client: &Client, target: Target, vectors: &[&str]) -> Result<SearchResponse, tonic::Status> {
-    let vectors = vectors.iter().map(|name| WeightedVector { name: (*name).into(), weight: None }).collect();
-    let query = Some(Query { target: Some(target), vectors, ..Default::default() });
+async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<SearchResponse, tonic::Status> {
+    let fields = fields.iter().map(|name| WeightedField { name: (*name).into(), weight: None }).collect();
+    let query = Some(Query { target: Some(target), fields, ..Default::default() });
     Ok(client
         .searches()
         .search(SearchRequest { collection: NAME.into(), query, ..Default::default() })
@@ -59,7 +59,7 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
         for (old, new) in [("clip", "dinov2"), ("dinov2", "siglip")] {
             let job = admin.wait_for_job(admin.add_model(NAME, new, false).await?, PATIENCE).await?;
             ensure!(job.state() == JobState::Done && job.done_count >= 600, "{job:?}");
-            admin.drop_vector(NAME, old).await?;
+            admin.drop_field(NAME, old).await?;
         }
         is_done.store(true, Ordering::Relaxed);
         anyhow::Ok(())
@@ -72,8 +72,8 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
             ensure!(put.results[0].error.is_none(), "{put:?}");
             search(&user, Target::ImageId(id.clone()), &[]).await?;
             let found = search(&user, Target::Picture(picture(n)?), &[]).await?;
-            ensure!(found.hits[0].id == id && found.unseen_count == 0, "stored means found: {found:?}");
-            used.extend(found.vectors);
+            ensure!(found.hits[0].id == id && found.missing_counts.is_empty(), "stored means found: {found:?}");
+            used.extend(found.fields);
             if was_done && used.last().is_some_and(|last| last == "siglip") {
                 break;
             }
@@ -103,16 +103,20 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
     store(client, 10..13).await?;
     let unseen = || Target::ImageId("12".into());
     let found = retrying("Search", PATIENCE, || search(client, unseen(), &[])).await?;
-    ensure!(found.vectors == ["dinov2"] && (found.unseen_count, found.hits.len()) == (3, 10), "{found:?}");
+    ensure!(found.fields == ["dinov2"] && found.hits.len() == 10, "{found:?}");
+    ensure!(found.missing_counts == [("dinov2".to_owned(), 3)].into(), "{found:?}");
     let found = search(client, Target::Text("a".into()), &[]).await?;
-    ensure!(found.vectors == ["clip"] && found.unseen_count == 0, "words go to the model that takes them: {found:?}");
+    ensure!(
+        found.fields == ["clip"] && found.missing_counts.is_empty(),
+        "words go to the model that takes them: {found:?}"
+    );
     let found = search(client, Target::Picture(picture(3)?), &["clip", "dinov2"]).await?;
-    ensure!(found.hits[0].id == "3" && found.hits[0].score > 0.999 && found.vectors.len() == 2, "{found:?}");
+    ensure!(found.hits[0].id == "3" && found.hits[0].score > 0.999 && found.fields.len() == 2, "{found:?}");
     ensure!(search(client, unseen(), &["siglip"]).await.is_err_and(|status| status.code() == Code::NotFound));
     client.jobs().resume_job(ResumeJobRequest { job_id, ..Default::default() }).await?;
     let has_caught_up = async |_: &Cluster, _| {
         let job = client.wait_for_job(job_id, PATIENCE).await?;
-        ensure!(job.done_count == 13 && search(client, unseen(), &[]).await?.unseen_count == 0, "{job:?}");
+        ensure!(job.done_count == 13 && search(client, unseen(), &[]).await?.missing_counts.is_empty(), "{job:?}");
         Ok(())
     };
     cluster.wait_until("the job follows", PATIENCE, has_caught_up).await
@@ -124,7 +128,7 @@ async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() 
     let (client, name) = (&cluster.client()?, NAME.to_owned());
     client
         .collections()
-        .create_collection(CreateCollectionRequest { name, without_thumbnails: true, ..Default::default() })
+        .create_collection(CreateCollectionRequest { collection: name, without_thumbnails: true, ..Default::default() })
         .await?;
     store(client, 0..5).await?;
     let job_id = client.add_model(NAME, "siglip", false).await?;
@@ -132,7 +136,7 @@ async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() 
     ensure!((job.state(), job.skipped_count, job.remaining_count) == (JobState::Waiting, 5, 0), "{job:?}");
     store(client, 0..4).await?;
     let needed: Vec<_> = client.all_images(NAME).await?.into_iter().filter(|i| i.needs_picture).map(|i| i.id).collect();
-    let used = async || anyhow::Ok(search(client, Target::ImageId("0".into()), &[]).await?.vectors);
+    let used = async || anyhow::Ok(search(client, Target::ImageId("0".into()), &[]).await?.fields);
     ensure!(needed == ["4"] && used().await? == ["clip"], "{needed:?}");
     store(client, 4..5).await?;
     let has_switched =
@@ -146,27 +150,28 @@ async fn an_embedding_without_a_name_never_lands_in_another_space() -> Result<()
     let client = &cluster.client()?;
     client.create(NAME, None).await?;
     store(client, 0..3).await?;
-    let old = client.get(NAME, "1").await?.and_then(|image| image.embedding).context("no embedding")?;
+    let old =
+        client.get(NAME, "1").await?.and_then(|mut image| image.embeddings.remove("clip")).context("no embedding")?;
     let vector_space = Some(VectorSpace { id: "mine".into(), dimension: old.values.len() as u32 });
-    let vector = Some(NewVector { name: "own".into(), vector_space, ..Default::default() });
-    client.collections().add_vector(AddVectorRequest { collection: NAME.into(), vector, ..Default::default() }).await?;
-    let amend = |id: &str| NewImage {
+    let field = Some(Field { name: "own".into(), vector_space, ..Default::default() });
+    client.collections().add_field(AddFieldRequest { collection: NAME.into(), field, ..Default::default() }).await?;
+    let update = |id: &str| NewImage {
         id: id.into(),
         embeddings: [("own".into(), old.clone())].into(),
-        amend: true,
+        update_mask: vec!["own".into()],
         ..Default::default()
     };
-    let results = client.put(NAME, vec![amend("2"), amend("absent")]).await?.results;
+    let results = client.put(NAME, vec![update("2"), update("absent")]).await?.results;
     ensure!(
         results[0].error.is_none() && results[1].error.as_ref().is_some_and(|e| e.code == Code::NotFound as i32),
         "{results:?}"
     );
     client.wait_for_job(client.add_model(NAME, "siglip", false).await?, PATIENCE).await?;
-    let nearest = async |vectors: &[&str]| {
-        search(client, Target::Embedding(old.clone()), vectors).await.map(|mut found| found.hits.remove(0).id)
+    let nearest = async |fields: &[&str]| {
+        search(client, Target::Embedding(old.clone()), fields).await.map(|mut found| found.hits.remove(0).id)
     };
     ensure!(nearest(&[]).await? == "1" && nearest(&["own"]).await? == "2");
-    client.drop_vector(NAME, "clip").await?;
-    ensure!(nearest(&[]).await.is_err_and(|status| status.message().contains("must name its vector")));
+    client.drop_field(NAME, "clip").await?;
+    ensure!(nearest(&[]).await.is_err_and(|status| status.message().contains("must name its field")));
     Ok(())
 }

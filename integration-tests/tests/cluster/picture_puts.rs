@@ -20,7 +20,7 @@ async fn pictures_have_thumbnails() -> Result<()> {
     let picture = jpeg(&draw(5, 800, 600), 92)?;
     for (collection, kept) in [("with_thumbnails", true), ("without_thumbnails", false)] {
         let request = CreateCollectionRequest {
-            name: collection.to_owned(),
+            collection: collection.to_owned(),
             without_thumbnails: !kept,
             picture_url: "https://example.org/{id}".to_owned(),
             ..Default::default()
@@ -46,7 +46,7 @@ async fn pictures_have_thumbnails() -> Result<()> {
         }
     }
     let refused = CreateCollectionRequest {
-        name: "script".to_owned(),
+        collection: "script".to_owned(),
         picture_url: "javascript:alert(1)".to_owned(),
         ..Default::default()
     };
@@ -54,7 +54,7 @@ async fn pictures_have_thumbnails() -> Result<()> {
     Ok(())
 }
 
-/// Clients do not see the colours among an image's attributes, but can limit hits by them.
+/// Clients see the colours among an image's fields, not among its attributes, and can limit hits by them.
 #[tokio::test(flavor = "multi_thread")]
 async fn hits_can_be_limited_by_their_colours() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
@@ -63,13 +63,14 @@ async fn hits_can_be_limited_by_their_colours() -> Result<()> {
     let (red, blue) = (red?, blue?);
     let images = (0..12).map(|i| picture_image(&format!("{i:02}"), if i < 8 { red.clone() } else { blue.clone() }));
     client.store("by_colours", images.collect(), PATIENCE).await?;
-    for (attribute, hits, attributes) in [("omma.colours", 2, 1), ("other", 10, 0)] {
+    for (attribute, hits) in [("omma.colours", 2), ("other", 10)] {
         let group_by = Some(GroupBy { attribute: attribute.to_owned(), max_hits: 1 });
         let query = Some(Query { target: Some(query::Target::Picture(red.clone())), group_by, ..Default::default() });
         let request =
             SearchRequest { collection: "by_colours".into(), query, include_attributes: true, ..Default::default() };
         let found = client.searches().search(request).await?.into_inner().hits;
-        ensure!(found.len() == hits && found.iter().all(|hit| hit.attributes.len() == attributes), "{found:?}");
+        let has_only_colours = |hit: &Hit| hit.attributes.is_empty() && hit.fields.contains_key("omma.colours");
+        ensure!(found.len() == hits && found.iter().all(has_only_colours), "{found:?}");
     }
     Ok(())
 }

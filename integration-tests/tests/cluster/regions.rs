@@ -74,35 +74,36 @@ async fn a_thing_is_found_in_its_scene() -> Result<()> {
     home.says("index later", "")?;
 
     let has_both = || {
-        let found = hits(&home, "thing.jpg --min-score 0.93")?;
+        let found = hits(&home, "thing.jpg --min-relevance 0.999")?;
         let has = |id: &str, at| {
-            found.iter().any(|hit| hit["id"] == id && hit["located"] == true && is_near(&hit["box"], at, 0.03))
+            found.iter().any(|hit| hit["id"] == id && hit["verified"] == true && is_near(&hit["box"], at, 0.03))
         };
         ensure!(found.len() == 2 && has("2.jpg", THING) && has("pasted.jpg", [0.05, 0.5, 0.35, 0.4]), "{found:?}");
+        ensure!(found[0]["score"] != found[1]["score"], "verified hits keep their own scores: {found:?}");
         Ok(())
     };
     has_both()?;
     let itself = hits(&home, "scenes/2.jpg --box 0,0,1,1")?.remove(0);
-    ensure!(itself["located"] == true && itself["box"].is_null(), "{itself}");
+    ensure!(itself["verified"] == true && itself["box"].is_null(), "{itself}");
     ensure!(hits(&home, "thing.jpg -k 3")?.len() == 3 && hits(&home, "thing.jpg -k 100")?.len() == 5);
     ensure!(hits(&home, "thing.jpg --without-regions")?.iter().all(|hit| hit["box"].is_null()));
     ensure!(
         hits(&home, "thing.jpg --group-by format")?.len() == 1 && hits(&home, "thing.jpg --where width<9")?.is_empty()
     );
-    ensure!(hits(&home, "thing.jpg --distinct")?[0]["located"] == true);
+    ensure!(hits(&home, "thing.jpg --distinct")?[0]["verified"] == true);
     let by_box = hits(&home, "--id 2.jpg --box 0.6,0.05,0.35,0.4")?;
-    ensure!(by_box.len() == 4 && by_box[0]["id"] == "pasted.jpg" && by_box[0]["located"] == true, "{by_box:?}");
+    ensure!(by_box.len() == 4 && by_box[0]["id"] == "pasted.jpg" && by_box[0]["verified"] == true, "{by_box:?}");
     home.says("search scenes/2.jpg --box 0.6,0.05,0.35,0.4", "exactly 0.")?;
     home.fails("search thing.jpg --box 10,20,100,80", "not pixels")?;
     home.fails("search --text dog --box 0,0,1,1", "one picture")?;
-    home.fails("search thing.jpg --model efficientnet-lite0-regions", "name that one")?;
+    home.fails("search thing.jpg --model efficientnet-lite0-regions", "name that")?;
 
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
     home.says("restore --from backups", "")?;
     has_both()?;
     home.says("duplicates", "Looked at 5 images")?;
-    ensure!(home.json("collection update photos --regions off")?["vectors"].as_array().map(Vec::len) == Some(1));
+    ensure!(home.json("collection update photos --regions off")?["fields"].as_array().map(Vec::len) == Some(1));
     ensure!(hits(&home, "thing.jpg")?.iter().all(|hit| hit["box"].is_null()));
     Ok(())
 }
@@ -116,7 +117,7 @@ async fn the_boxes_of_a_detector_stay_with_their_picture() -> Result<()> {
         let image = NewImage { boxes, ..image_from_picture("scene", jpeg(&scene(2), 90)?) };
         anyhow::Ok(omma.put_images("photos", vec![image]).await?.remove(0).result?)
     };
-    // A stored image as the query takes no second look, so the box is that of the region.
+    // A stored image as the query is not verified, so the box is that of the region.
     let is_found_at = |name: &str, expected| {
         let found = hits(&home, &format!("--id {name}.jpg"))?;
         let scene = found.iter().find(|hit| hit["id"] == "scene").context("no hit")?;

@@ -9,7 +9,7 @@ use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, picture_image, vector_image};
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::refusal::Refusal;
-use omma_proto::v1::weighted_target::Target as Part;
+use omma_proto::v1::term::Target as Part;
 use omma_proto::v1::{Hit, Query, SearchRequest};
 
 use crate::write_and_search::client;
@@ -23,7 +23,7 @@ async fn search(client: &Client, collection: &str, query: Query) -> Result<Vec<H
 
 /// The logit of each hit's relevance.
 async fn logits(client: &Client, parts: &[&Part]) -> Result<BTreeMap<String, f32>> {
-    let query = query::mixture(parts.iter().map(|part| ((*part).clone(), 1.0)), 10);
+    let query = query::terms(parts.iter().map(|part| ((*part).clone(), 1.0)), 10);
     let logit = |hit: Hit| Ok((hit.id, hit.relevance.map(|r| (r / (1.0 - r)).ln()).context("no relevance")?));
     search(client, "relevance", query).await?.into_iter().map(logit).collect()
 }
@@ -47,7 +47,7 @@ async fn every_kind_of_query_has_a_relevance() -> Result<()> {
         ensure!((by_both[id] - mean).abs() < 0.01, "words count as much as a picture: {} and {mean}", by_both[id]);
     }
 
-    let alike = |part: &Part| Query { min_relevance: Some(ALIKE), ..query::mixture([(part.clone(), 1.0)], 10) };
+    let alike = |part: &Part| Query { min_relevance: Some(ALIKE), ..query::terms([(part.clone(), 1.0)], 10) };
     ensure!(search(&client, "relevance", alike(&text)).await?.is_empty(), "no drawing shows a zebra: {by_text:?}");
     let matching = by_picture.values().filter(|logit| **logit >= 0.0).count();
     ensure!(search(&client, "relevance", alike(&picture)).await?.len() == matching, "{by_picture:?}");

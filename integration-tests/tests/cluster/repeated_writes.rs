@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Routes that only read, although their method is not GET.
 const READS: [&str; 6] = [
     "POST /v1/collections/{collection}/backup",
-    "POST /v1/collections/{collection}/copies",
+    "POST /v1/collections/{collection}/duplicates/search",
     "POST /v1/collections/{collection}/get",
     "POST /v1/collections/{collection}/recommend",
     "POST /v1/collections/{collection}/search",
@@ -49,15 +49,16 @@ struct Case {
 
 const CREATE: &str = r#"PUT collections/$ {"vector_space": {"id": "s", "dimension": 2}}"#;
 const CREATE_OTHER: &str = r#"PUT collections/$-2 {"vector_space": {"id": "s", "dimension": 2}}"#;
+const RESTORE: &str =
+    r#"POST collections/$/restore {"metadata": {"collection": {"vector_space": {"id": "s", "dimension": 2}}}}"#;
 const PUT: &str = r#"PUT collections/$/images/a {"embedding": [1, 0], "attributes": {"v": 1}}"#;
 const PUT_NEWER: &str = r#"PUT collections/$/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
 const PUT_OTHER: &str = r#"PUT collections/$-2/images/a {"embedding": [0, 1], "attributes": {"v": 2}}"#;
 const LOAD: &str = "PUT models/efficientnet-lite0-512 {}";
-const ADD: &str =
-    r#"POST collections/$/vectors {"vector": {"name": "v", "vector_space": {"id": "t", "dimension": 2}}}"#;
-const DROP: &str = "DELETE collections/$/vectors/v";
+const ADD: &str = r#"POST collections/$/fields {"field": {"name": "v", "vector_space": {"id": "t", "dimension": 2}}}"#;
+const DROP: &str = "DELETE collections/$/fields/v";
 /// Its job never ends. `JOB` is the collection's newest one.
-const FOLLOW: &str = r#"POST collections/$/vectors {"vector": {"model": "efficientnet-lite0", "background": true}}"#;
+const FOLLOW: &str = r#"POST collections/$/fields {"field": {"model": "efficientnet-lite0", "background": true}}"#;
 const PAUSE: &str = "POST jobs/JOB/pause";
 const RESUME: &str = "POST jobs/JOB/resume";
 const WATCH: &str = r#"PUT collections/$/subscriptions/s {"embedding": [1, 0], "min_score": 0}"#;
@@ -68,8 +69,8 @@ const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 /// The cases of images, which run once more through an alias that is switched in between.
 const OF_IMAGES: [(&str, &str); 7] = [
     (
-        "POST /v1/collections/{collection}/restore",
-        r#"POST collections/$/restore {"images": [{"id": "a", "embedding": "AACAPwAAAAA="}]}"#,
+        "POST /v1/collections/{collection}/restore/images",
+        r#"POST collections/$/restore/images {"images": [{"id": "a", "values": [{"field": "default", "value": "CggAAIA/AAAAAA=="}]}]}"#,
     ),
     ("PUT /v1/collections/{collection}/images/{id}", r#"PUT collections/$/images/a {"embedding": [1, 1]}"#),
     (
@@ -84,11 +85,12 @@ const OF_IMAGES: [(&str, &str); 7] = [
 
 /// `NODE` is a node without replicas, `SPARE` a drained one.
 #[rustfmt::skip]
-const OTHERS: [Case; 19] = [
+const OTHERS: [Case; 20] = [
+    Case { route: "POST /v1/collections/{collection}/restore", before: &[], write: RESTORE, between: &["DELETE collections/$"] },
     Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE], write: WATCH, between: &[UNWATCH] },
     Case { route: "DELETE /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, WATCH], write: UNWATCH, between: &[WATCH] },
-    Case { route: "POST /v1/collections/{collection}/vectors", before: &[CREATE], write: ADD, between: &[DROP] },
-    Case { route: "DELETE /v1/collections/{collection}/vectors/{vector}", before: &[CREATE, ADD], write: DROP, between: &[ADD] },
+    Case { route: "POST /v1/collections/{collection}/fields", before: &[CREATE], write: ADD, between: &[DROP] },
+    Case { route: "DELETE /v1/collections/{collection}/fields/{field}", before: &[CREATE, ADD], write: DROP, between: &[ADD] },
     Case { route: "POST /v1/jobs/{job_id}/pause", before: &[CREATE, FOLLOW], write: PAUSE, between: &[RESUME] },
     Case { route: "POST /v1/jobs/{job_id}/resume", before: &[CREATE, FOLLOW, PAUSE], write: RESUME, between: &[PAUSE] },
     Case { route: "POST /v1/jobs/{job_id}/cancel", before: &[CREATE, FOLLOW], write: "POST jobs/JOB/cancel", between: &[] },
@@ -171,7 +173,7 @@ impl Api {
         // Without what a job that follows may change meanwhile.
         let (_, mut collections) = self.send("GET collections", name, "").await?;
         let all = collections["collections"].as_array_mut().context("no collections")?;
-        all.retain(|collection| collection["vectors"][1]["background"] != true);
+        all.retain(|collection| collection["fields"][1]["background"] != true);
         state.push(collections);
         Ok(state.into())
     }

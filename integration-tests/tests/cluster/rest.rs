@@ -170,14 +170,14 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     ensure!(put["id"] == "a/b #1.jpg" && put["effect"] == "created" && put["session_token"].is_string(), "{put}");
     rest.put("%3Cscript%3E", "price=50&colour=red", &two).await?;
 
-    let search = format!("{PICTURES}/search?k=5&attributes=true&filter=colour%3D'red'%20and%20price%3C10");
+    let search = format!("{PICTURES}/search?k=5&include_attributes=true&filter=colour%3D'red'%20and%20price%3C10");
     let answer = rest.ask(Method::POST, &search, "image/jpeg", two.clone()).await?;
     let found: Value = serde_json::from_slice(answer.body())?;
     let hits = found["hits"].as_array().with_context(|| found.to_string())?;
     ensure!(hits.len() == 1 && hits[0]["id"] == "a/b #1.jpg", "{found}");
     ensure!(hits[0]["attributes"] == json!({ "colour": "red", "price": 5 }), "{found}");
     ensure!(found["coverage"]["groups_answered"] == 1 && found["timings"]["total"].as_f64() > Some(0.0), "{found}");
-    let like = rest.json(200, Method::GET, &format!("{PICTURES}/search?like=%3Cscript%3E"), Value::Null).await?;
+    let like = rest.json(200, Method::GET, &format!("{PICTURES}/search?image_id=%3Cscript%3E"), Value::Null).await?;
     ensure!(like["hits"][0]["id"] == "a/b #1.jpg", "{like}");
 
     let image = rest.json(200, Method::GET, &format!("{PICTURES}/images/a%2Fb%20%231.jpg"), Value::Null).await?;
@@ -208,7 +208,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
         "{small:?}"
     );
     ensure!(small.headers().contains_key(header::ETAG));
-    let ids = json!({ "ids": ["<script>", "x"], "thumbnail": true });
+    let ids = json!({ "ids": ["<script>", "x"], "include_thumbnail": true });
     let all = rest.json(200, Method::POST, &format!("{PICTURES}/get"), ids).await?;
     ensure!(all["images"].as_array().map(Vec::len) == Some(1) && all["images"][0]["id"] == "<script>", "{all}");
     ensure!(all["images"][0]["thumbnail"].as_str().is_some_and(|jpeg| jpeg.starts_with("/9j/")), "{all}");
@@ -233,8 +233,8 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
     let none =
         rest.json(200, Method::GET, &format!("{collection}/search?text=cat&min_relevance=0.5"), Value::Null).await?;
     ensure!(none["hits"] == json!([]), "no drawing shows a cat");
-    let parts = json!([{ "like": "<script>" }, { "text": "cat", "weight": -0.5 }]);
-    let query = json!({ "parts": parts, "group_by": "colour" });
+    let terms = json!([{ "image_id": "<script>" }, { "text": "cat", "weight": -0.5 }]);
+    let query = json!({ "terms": terms, "group_by": "colour" });
     let found = rest.json(200, Method::POST, &format!("{collection}/search"), query).await?;
     ensure!(found["hits"].as_array().map(Vec::len) == Some(1) && found["hits"][0]["id"] == "a/b #1.jpg", "{found}");
 
@@ -246,7 +246,7 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
     let next = format!("{collection}/images?order_by=-price&page_size=2&page_token={next}");
     let page = rest.json(200, Method::GET, &next, Value::Null).await?;
     ensure!(page["images"][0]["id"] == "a/b #1.jpg" && page["next_page_token"] == "", "{page}");
-    let counts = rest.json(200, Method::GET, &format!("{collection}/count?by=colour"), Value::Null).await?;
+    let counts = rest.json(200, Method::GET, &format!("{collection}/count?attributes=colour"), Value::Null).await?;
     let red = json!({ "value": "red", "image_count": 2 });
     ensure!(counts["image_count"] == 3 && counts["attributes"]["colour"]["values"][0] == red, "{counts}");
     let filter = json!({ "filter": "colour = 'blue'" });
@@ -260,7 +260,7 @@ async fn words_and_filters(rest: &Rest, collection: &str) -> Result<()> {
         (Method::POST, "delete-matching", json!({ "filter": "price < 90 and colur = 1" })),
         (Method::GET, &format!("images?{misspelt}"), Value::Null),
         (Method::GET, &format!("count?{misspelt}"), Value::Null),
-        (Method::GET, &format!("search?like=%3Cscript%3E&{misspelt}"), Value::Null),
+        (Method::GET, &format!("search?image_id=%3Cscript%3E&{misspelt}"), Value::Null),
     ] {
         let answer = rest.json(200, method, &format!("{collection}/{path}"), body).await?;
         ensure!(answer["unknown_attributes"] == json!(["colur"]), "{answer}");
@@ -283,7 +283,8 @@ async fn colours(rest: &Rest, collection: &str) -> Result<()> {
         let filter = "not+exists(colour)";
         let search = format!("{collection}/search?text={text}&filter={filter}");
         let found = rest.json(200, Method::GET, &search, Value::Null).await?;
-        ensure!(found["hits"][0]["id"] == id && found["hits"].as_array().map(Vec::len) == Some(2), "{text}: {found}");
+        ensure!(found["hits"][0]["id"] == id && found["hits"].as_array().map(Vec::len) == Some(1), "{text}: {found}");
+        ensure!(found["hits"][0]["score"] == 1.0, "only images with the colour are found: {found}");
         ensure!(found["hits"][0]["attributes"] == json!({}), "Omma's own attribute is not the client's: {found}");
     }
     let filter = "omma.colours+%3D+'red'+and+not+exists(colour)";
@@ -322,8 +323,8 @@ async fn forms_and_streams(rest: &Rest) -> Result<()> {
     ensure!(found["hits"].as_array().map(Vec::len) == Some(1) && found["hits"][0]["id"] == "two.jpg", "{found}");
 
     let embedding =
-        rest.json(200, Method::GET, &format!("{PICTURES}/images/one.jpg?embedding=true"), Value::Null).await?;
-    let image = |id: &str| json!({ "id": id, "embedding": embedding["embedding"] });
+        rest.json(200, Method::GET, &format!("{PICTURES}/images/one.jpg?include_embeddings=true"), Value::Null).await?;
+    let image = |id: &str| json!({ "id": id, "embedding": embedding["embeddings"]["efficientnet-lite0"] });
     let lines =
         format!("{}\n\n{{\"id\": \"bad\", \"picture\": \"!\"}}\n{}\n{}", image("three"), image(""), image("four"));
     let answer = rest.ask(Method::POST, &format!("{PICTURES}/ingest"), "application/x-ndjson", lines).await?;
@@ -363,10 +364,10 @@ async fn mistakes(rest: &Rest) -> Result<()> {
     rest.json(404, Method::GET, "/v1/nothing", Value::Null).await?;
     let wrong = rest.json(405, Method::POST, "/v1/cluster", Value::Null).await?;
     ensure!(wrong["error"]["code"] == "UNIMPLEMENTED", "{wrong}");
-    let like = json!({ "parts": [{ "like": "" }] });
+    let like = json!({ "terms": [{ "image_id": "" }] });
     let wrong = rest.json(400, Method::POST, "/v1/collections/pictures/search", like).await?;
-    ensure!(wrong["error"]["fields"][0]["field"] == "parts[0].like", "{wrong}");
-    ensure!(wrong["error"]["message"] == "parts[0].like must not be empty", "{wrong}");
+    ensure!(wrong["error"]["fields"][0]["field"] == "terms[0].image_id", "{wrong}");
+    ensure!(wrong["error"]["message"] == "terms[0].image_id must not be empty", "{wrong}");
     let wrong = rest.json(400, Method::GET, "/v1/collections/pictures/count?filter=price%3C", Value::Null).await?;
     ensure!(wrong["error"]["fields"][0]["field"] == "filter", "{wrong}");
     Ok(())

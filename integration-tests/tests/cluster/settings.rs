@@ -28,7 +28,7 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
     }
     let set = async |collection: &str| {
         let request =
-            SetAliasRequest { name: "alias-live".into(), collection: collection.into(), ..Default::default() };
+            SetAliasRequest { alias: "alias-live".into(), collection: collection.into(), ..Default::default() };
         Ok::<_, anyhow::Error>(client.collections().set_alias(request).await?)
     };
     for round in 0..20 {
@@ -37,7 +37,7 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
         let found = client.search("alias-live", by_vector(&target), 3).await?;
         ensure!(ids(&found) == [now], "round {round}: {found:?}");
     }
-    let delete = DeleteCollectionRequest { name: versions[1].into(), ..Default::default() };
+    let delete = DeleteCollectionRequest { collection: versions[1].into(), ..Default::default() };
     let refused = client.collections().delete_collection(delete.clone()).await.err().context("it has an alias")?;
     ensure!(reason_of(&refused) == Some(Reason::CollectionInUse), "{refused:?}");
     set(versions[0]).await?;
@@ -51,7 +51,7 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let request = UpdateCollectionRequest {
-        name: COLLECTION.into(),
+        collection: COLLECTION.into(),
         expiry_attribute: Some("until".into()),
         picture_url: None,
         ..Default::default()

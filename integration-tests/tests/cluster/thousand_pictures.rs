@@ -2,7 +2,8 @@
 
 use anyhow::{Result, ensure};
 use omma_client::Omma;
-use omma_client::proto::BackupImage;
+use omma_client::proto::{BackupImage, BackupValue};
+use omma_common::embeddings::Embeddings;
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, unit_vector};
@@ -45,13 +46,15 @@ const ASKED: &str = "performance.getEntriesByType('resource').map(({ name }) => 
 async fn store(omma: &Omma) -> Result<()> {
     let made = omma.create_collection("thousand", None).await?;
     let dimension = made.vector_space.as_ref().map_or(0, |space| space.dimension as usize);
-    let thumbnails = (0..SHAPES).map(|n| Ok(jpeg(&draw(n, 24 + 2 * n as u32, 48), 60)?.to_vec()));
+    let thumbnails = (0..SHAPES).map(|n| jpeg(&draw(n, 24 + 2 * n as u32, 48), 60));
     let thumbnails = thumbnails.collect::<Result<Vec<_>>>()?;
     let mut rng = generator(1, 1);
     let mut image = |n: u64| {
-        let embedding = unit_vector(&mut rng, dimension).into_iter().flat_map(f32::to_le_bytes).collect();
+        let embedding = Embeddings::from(unit_vector(&mut rng, dimension)).to_value();
         let thumbnail = thumbnails[(n * 7 % SHAPES) as usize].clone();
-        BackupImage { id: n.to_string(), embedding, thumbnail, ..Default::default() }
+        let values = [(made.default_field.as_str(), embedding), ("omma.thumbnail", thumbnail)];
+        let values = values.map(|(field, value)| BackupValue { field: field.into(), value }).into();
+        BackupImage { id: n.to_string(), values, ..Default::default() }
     };
     let images: Vec<_> = (0..PICTURES).map(&mut image).collect();
     for some in images.chunks(250) {

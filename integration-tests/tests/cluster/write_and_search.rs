@@ -77,7 +77,7 @@ async fn the_neighbours_of_a_stored_image_leave_itself_out() -> Result<()> {
 
     // The stored embedding finds its image.
     let stored = client.get("by-id", "a").await?.context("a")?;
-    let values = stored.embedding.context("embedding")?.values;
+    let values = stored.embeddings.into_values().next().context("embedding")?.values;
     let length: f32 = values.iter().map(|x| x * x).sum();
     ensure!((length - 1.0).abs() < 1e-4, "of length {length}");
     ensure!(stored.content_digest.len() == 32, "{:?}", stored.content_digest);
@@ -198,7 +198,7 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
     }
 
     let create = CreateCollectionRequest {
-        name: "created-twice".to_owned(),
+        collection: "created-twice".to_owned(),
         vector_space: Some(VectorSpace { id: "mine".to_owned(), dimension: 2 }),
         request_id: request_id(),
         ..CreateCollectionRequest::default()
@@ -264,7 +264,7 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
     let images = client.images().batch_get_images(request).await?.into_inner().images;
     let got: Vec<_> = images.iter().map(|i| i.id.clone()).collect();
     ensure!(got == (0..good).map(|i| format!("s{i}")).collect::<Vec<_>>(), "{got:?}");
-    ensure!(images.iter().all(|i| i.embedding.is_none()));
+    ensure!(images.iter().all(|i| i.embeddings.is_empty()));
     Ok(())
 }
 

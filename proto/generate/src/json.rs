@@ -66,17 +66,12 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     match (message, name) {
         _ if READ_BY_REST.contains(&kind) => return vec![serde("skip")],
         ("BatchSearchResult", "response") => return vec![serde("flatten")],
-        ("BeginBackupResponse" | "DeleteMatchingImagesResponse", _) => {}
+        ("BackupMetadata" | "DeleteMatchingImagesResponse", _) => {}
         _ if !is_list && ["Alias", "Collection", "Image", "Job", "Subscription"].contains(&kind) => {
             return vec![serde("flatten"), "#[schemars(required)]".into()];
         }
         _ => {}
     }
-    let renamed = match (message, name) {
-        ("CountImagesRequest", "attributes") => Some("by"),
-        (_, "id_prefix") => Some("prefix"),
-        _ => name.strip_prefix("include_"),
-    };
     let form = match (field.r#type(), kind) {
         (Type::Enum, _) if is_list => Some(form(&format!("AllNamed::<{kind}>"))),
         (Type::Enum, _) => Some(form(&format!("Named::<{kind}>"))),
@@ -96,11 +91,11 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     let omitted = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
-        "because_of" | "located" | "numbers" | "without_regions_count" => Some("crate::json::is_default"),
-        "copies" if message == "PutResult" => Some("crate::json::is_default"),
+        "carry_over" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => Some("crate::json::is_default"),
+        "duplicates" if message == "PutResult" => Some("crate::json::is_default"),
+        "fields" if kind == "FieldsEntry" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,
     };
-    let renamed = renamed.map(|name| serde(&format!("rename = \"{name}\"")));
-    [renamed, form, omitted.map(omitted_if)].into_iter().flatten().collect()
+    [form, omitted.map(omitted_if)].into_iter().flatten().collect()
 }

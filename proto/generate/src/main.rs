@@ -20,12 +20,16 @@ fn main() -> Result<()> {
     let mut prost = tonic_prost_build::Config::new();
     // Pictures and embeddings are not copied out of the received frame.
     prost.bytes([
+        ".omma.v1.AttributesValue",
+        ".omma.v1.BackupValue",
         ".omma.v1.CreateSubscriptionRequest.picture",
+        ".omma.v1.EmbeddingsValue",
         ".omma.v1.NewImage.picture",
-        ".omma.v1.Projection.numbers",
+        ".omma.v1.PartEmbedding",
+        ".omma.v1.Projection.weights",
         ".omma.v1.Query.picture",
-        ".omma.v1.SearchCopiesRequest.picture",
-        ".omma.v1.WeightedTarget.picture",
+        ".omma.v1.SearchDuplicatesRequest.picture",
+        ".omma.v1.Term.picture",
         ".omma.internal.v1",
     ]);
     // Attribute maps are replicated and digested, so their encoding needs a fixed order.

@@ -75,11 +75,6 @@ fn json_path(path: &str) -> String {
         let (name, index) = segment.split_at(segment.find('[').unwrap_or(segment.len()));
         let (renamed, replaces_parent) = match (parent, name) {
             ("", "request_id") => ("Idempotency-Key", false),
-            ("", "id_prefix") => ("prefix", false),
-            ("", "attributes") => ("by", false),
-            (_, "image_id") => ("like", false),
-            (_, "mixture") => ("parts", false),
-            ("mixture", "parts") => ("parts", true),
             ("group_by", "attribute") => ("group_by", true),
             ("group_by", "max_hits") => ("group_size", true),
             ("order", "attribute") => ("order_by", true),
@@ -99,9 +94,10 @@ mod tests {
     #[test]
     fn paths_are_those_of_json() {
         for (grpc, json) in [
-            ("query.mixture.parts[0].image_id", "query.parts[0].like"),
+            ("query.terms[0].image_id", "query.terms[0].image_id"),
+            ("id_prefix", "id_prefix"),
             ("queries[1].group_by.max_hits", "queries[1].group_size"),
-            ("attributes[2]", "by[2]"),
+            ("attributes[2]", "attributes[2]"),
             ("image.attributes[\"a.image_id\"]", "image.attributes[\"a.image_id\"]"),
         ] {
             assert_eq!(json_path(grpc), json);

@@ -124,8 +124,9 @@ mod tests {
             ["18446744073709551615", "01ff"]
         );
         assert_eq!(json!(SearchTimings { total: took, ..Default::default() }), json!({ "total": 1.5 }));
-        let image = Image { id: "a".into(), embedding: Some(Embedding { values: vec![0.5] }), ..Default::default() };
-        let expected = json!({ "id": "a", "attributes": {}, "file_attributes": {}, "content_digest": "", "etag": "", "embedding": [0.5] });
+        let embeddings = [("own".into(), Embedding { values: vec![0.5] })].into();
+        let image = Image { id: "a".into(), embeddings, ..Default::default() };
+        let expected = json!({ "id": "a", "attributes": {}, "file_attributes": {}, "content_digest": "", "etag": "", "embeddings": { "own": [0.5] } });
         assert_eq!(json!(GetImageResponse { image: Some(image) }), expected);
     }
 
@@ -133,11 +134,8 @@ mod tests {
     fn what_a_backup_returns_can_be_restored() {
         let image = BackupImage {
             id: "a".into(),
-            embedding: vec![0, 0, 128, 63],
-            embeddings: vec![crate::v1::BackupEmbedding { vector: "v".into(), values: vec![0, 0, 128, 191] }],
-            attributes: [("n".into(), crate::attributes::float(3.0))].into(),
+            values: vec![BackupValue { field: "own".into(), value: vec![0, 0, 128, 191].into() }],
             content_digest: vec![7, 255],
-            thumbnail: vec![1],
             create_time: Some(prost_types::Timestamp { seconds: 5, nanos: 1000 }),
         };
         assert_eq!(serde_json::from_str::<BackupImage>(&json!(image).to_string()).unwrap(), image);

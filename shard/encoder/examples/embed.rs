@@ -70,7 +70,7 @@ async fn embed(encoder: &Encoder, pictures: Vec<String>, out: &Path) -> Result<(
     while let Some((path, result)) = answers.next().await {
         match result {
             Ok(encoded) => {
-                rows.push(encoded.embeddings.concat());
+                rows.push(encoded.embeddings.into_iter().flat_map(|all| all.whole).collect::<Vec<_>>());
                 names.push(path);
             }
             Err(error) => errors.push(format!("{path}\t{error}")),

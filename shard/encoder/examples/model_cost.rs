@@ -31,7 +31,8 @@ async fn main() -> Result<()> {
             .encode(std::fs::read(path)?.into(), from_ref(encoder.default_model()), Flow::COMMON, deadline(), false)
             .await?
             .embeddings
-            .concat())
+            .remove(0)
+            .whole)
     });
     let pictures = pictures.await?;
     let texts = measure(&queries["texts"], async |text| {

@@ -1,4 +1,4 @@
-//! Takes a second look at thumbnails. They may be a client's bytes, so each thread has a child process for that.
+//! Verifies matches by their thumbnails. They may be a client's bytes, so each thread has a child process for that.
 
 mod child;
 

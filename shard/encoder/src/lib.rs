@@ -2,7 +2,7 @@
 //!
 //! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input), both in a sandbox → `inference` (ONNX Runtime), run by the threads
 //! of `pipeline`. `text` embeds texts. `model` reads a model's files, `transformer` builds graphs from those of publishers,
-//! and `loaded` holds a model's sessions. `comparer` takes a second look at thumbnails, in a sandbox too.
+//! and `loaded` holds a model's sessions. `comparer` verifies matches by thumbnails, in a sandbox too.
 //!
 //! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their vector space.
 
@@ -13,11 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use inference::runtime::{self, Runtime};
+use model::Model;
+use model::footprint::Footprint;
 use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_common::limits::{DEFAULT_MAX_PICTURE_BYTES, DEFAULT_MAX_PICTURE_PIXELS};
 use omma_common::{boxes, telemetry};
 use omma_proto::v1::BoundingBox;
+use picture::decoder::{Decoder, Options};
+use pipeline::budget::Budget;
+use pipeline::{Order, Pipeline, Purpose};
 use tracing::Instrument;
 
 mod comparer;
@@ -35,6 +42,7 @@ mod text;
 mod transformer;
 
 pub use comparer::{Candidate, Comparer, Comparison};
+pub use image::RgbImage;
 pub use inference::device::Device;
 pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
@@ -49,13 +57,6 @@ pub use pipeline::fair_queue::Flow;
 pub use pipeline::{Encoded, EncoderCounters};
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding};
 pub use transformer::{Precision, check_architecture};
-
-use inference::runtime::{self, Runtime};
-use model::Model;
-use model::footprint::Footprint;
-use picture::decoder::{Decoder, Options};
-use pipeline::budget::Budget;
-use pipeline::{Order, Pipeline, Purpose};
 
 /// Configuration of an encoder.
 #[derive(Debug, Clone)]
@@ -229,7 +230,7 @@ impl Encoder {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = picture.len()));
         let (models, framings) =
             models.iter().map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone())).unzip();
-        let order = Order { framings, options: Options { crop: crop.map(boxes::to_array), thumbnail } };
+        let order = Order { framings, options: Options { crop: crop.map(boxes::to_array), thumbnail, pixels: false } };
         self.0.requests.encode(picture, models, flow, deadline, order).instrument(span).await
     }
 
@@ -243,10 +244,28 @@ impl Encoder {
         picture: Bytes,
         model: &LoadedModel,
         deadline: Deadline,
-    ) -> Result<Vec<f32>, ApiError> {
+    ) -> Result<Embeddings, ApiError> {
         let models = vec![Arc::clone(&model.0.for_jobs.queue)];
         let order = Order { framings: vec![model.1.clone()], options: Options::default() };
-        Ok(self.0.jobs.encode(picture, models, Flow::COMMON, deadline, order).await?.embeddings.concat())
+        Ok(self
+            .0
+            .jobs
+            .encode(picture, models, Flow::COMMON, deadline, order)
+            .await?
+            .embeddings
+            .pop()
+            .unwrap_or_default())
+    }
+
+    /// Decodes a thumbnail: in `flow`, or without one for a job, at the lowest priority. The result has at least the usual size
+    /// of a thumbnail, unless this one is smaller.
+    ///
+    /// # Errors
+    /// As [`Encoder::encode`], and if it has more pixels than any thumbnail.
+    pub async fn pixels(&self, thumbnail: Bytes, flow: Option<Flow>, deadline: Deadline) -> Result<RgbImage, ApiError> {
+        let order = Order { framings: Vec::new(), options: Options { pixels: true, ..Options::default() } };
+        let pipeline = if flow.is_some() { &self.0.requests } else { &self.0.jobs };
+        Ok(pipeline.encode(thumbnail, Vec::new(), flow.unwrap_or(Flow::COMMON), deadline, order).await?.pixels)
     }
 }
 

@@ -20,8 +20,12 @@ mod work;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use budget::Budget;
 use bytes::Bytes;
+use fair_queue::{FairQueue, Flow};
+use model_queue::{Counters, ModelQueue};
 use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::TracePoint;
@@ -33,9 +37,6 @@ use self::work::{Shared, spawn};
 use super::EncoderConfig;
 use super::error::{Problem, late, overloaded};
 use super::metrics::{PICTURES, PICTURES_OK};
-use budget::Budget;
-use fair_queue::{FairQueue, Flow};
-use model_queue::{Counters, ModelQueue};
 
 /// Bytes per permit of `waiting_bytes`: a semaphore counts permits in 32 bits.
 const BYTES_PER_PERMIT: usize = 1024;
@@ -63,10 +64,12 @@ pub(super) enum Purpose {
 /// An encoded picture.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Encoded {
-    /// For each model, in their order: embeddings of unit length, laid out as in [`omma_common::regions`].
-    pub embeddings: Vec<Vec<f32>>,
+    /// For each model, in their order: its embeddings.
+    pub embeddings: Vec<Embeddings>,
     /// A small JPEG of the picture; empty unless requested.
     pub thumbnail: Bytes,
+    /// The picture itself; empty unless requested.
+    pub pixels: image::RgbImage,
     /// Names of the colours in the middle of the picture, the most common first.
     pub colours: Vec<&'static str>,
     /// What its file knows.

@@ -32,7 +32,7 @@ impl Encoder {
     /// The embedding of a picture by the default model.
     pub(crate) async fn embed(&self, picture: Bytes) -> Result<Vec<f32>, ApiError> {
         let models = [self.default_model().clone()];
-        Ok(self.encode(picture, &models, Flow::COMMON, deadline(), false).await?.embeddings.concat())
+        Ok(self.encode(picture, &models, Flow::COMMON, deadline(), false).await?.embeddings.remove(0).whole)
     }
 }
 

@@ -11,7 +11,7 @@ mod shorten;
 
 use std::io::{Read, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
@@ -53,8 +53,6 @@ pub struct LiveIndex {
     config: IndexConfig,
     /// Inserts and removals hold the read lock, so that no part is replaced or succeeded before it has their changes.
     parts: RwLock<Parts>,
-    /// Number of removals. A search compares it to notice removals while it ran.
-    removals: AtomicU64,
     /// Rows that had a graph before the changeover to codes, less half of those that have got one since.
     linked_before: AtomicUsize,
     /// Held while graphs are extended, exported or replaced.
@@ -79,11 +77,9 @@ impl LiveIndex {
     }
 
     fn of(config: IndexConfig, parts: Vec<Arc<Part>>) -> Self {
-        let (parts, removals) = (RwLock::new(Arc::new(parts)), AtomicU64::new(0));
         Self {
             config,
-            parts,
-            removals,
+            parts: RwLock::new(Arc::new(parts)),
             linked_before: AtomicUsize::new(0),
             worker: Mutex::new(()),
             successor: Mutex::new(()),
@@ -136,7 +132,6 @@ impl LiveIndex {
 
     /// Removes the vectors of a key; unknown keys are ignored. Does not wait for the graph.
     pub fn remove(&self, key: u64) {
-        self.removals.fetch_add(1, Ordering::AcqRel);
         if let Some(part) = part_of(&self.parts.read(), key) {
             part.rows.remove(key);
         }

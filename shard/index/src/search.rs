@@ -79,14 +79,14 @@ impl Part {
         search.candidates(search.scan_allowed(allowed, keys))
     }
 
-    /// Scans the rows of the keys from `first` on.
-    pub(super) fn scan_from(&self, embedding: &[f32], first: u64, size: SearchSize) -> Vec<Candidate> {
+    /// Compares all rows.
+    pub(super) fn scan(&self, embedding: &[f32], size: SearchSize) -> Vec<Candidate> {
         let view = self.rows.view();
         let query = Query::new(&view, embedding);
         let lives = |row: usize| !view.is_removed(row);
         let size = SearchSize { rows: size.wanted.saturating_mul(view.most_per_key), ..size };
         let search = Search { part: self, view: &view, query: &query, size, accept: Some(&lives) };
-        search.candidates(search.scan(view.find(first).start..view.len()))
+        search.candidates(search.scan(0..view.len()))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A second look at two thumbnails: are they the same picture, is one a part of the other, or is it another shot?
+//! Geometric verification of two thumbnails: are they the same picture, is one a part of the other, or is it another shot?
 //!
 //! [`compare`] first finds how one picture lies on the other (`align`): by a glance at miniatures, and by local
 //! features where that leaves doubt. Then it compares what lies on top of each other (`pixels`), and looks at what

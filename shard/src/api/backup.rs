@@ -3,12 +3,16 @@
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::*;
+use omma_proto::internal::v1::{
+    BeginGroupBackupRequest, BeginGroupBackupResponse, ImportRecordsRequest, ImportRecordsResponse, PutMode, PutRecord,
+    ReadGroupBackupRequest, ReadGroupBackupResponse,
+};
 
-use super::{ApiResult, ShardApi};
+use super::shard_api::{ApiResult, ShardApi};
 use crate::group::Barrier;
-use crate::images::command::{RECORDS_PER_COMMAND, vector_set};
+use crate::images::command::RECORDS_PER_COMMAND;
 use crate::node::blocking;
+use crate::node::propose::{command_for, put_of};
 
 /// Approximate bytes of records in one answer: far below the largest message, so that even one large record fits.
 const PAGE_BYTES: usize = 4 << 20;
@@ -21,7 +25,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
         let read = self.begin_read(request.header, Some(Barrier::Linearizable), 0, deadline).await?;
-        let taken = blocking(move || read.state.backup_snapshot(read.header.collection_uid).map_err(|e| read.error(e)));
+        let taken = blocking(move || read.state.backup_snapshot(&read.header).map_err(|e| read.error(e)));
         Ok(BeginGroupBackupResponse { node_id: self.node.node_id, ..taken.await? })
     }
 
@@ -32,7 +36,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<ReadGroupBackupResponse> {
         let read = self.begin_read(request.header, None, 0, deadline).await?;
-        let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_key);
+        let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_doc);
         blocking(move || read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))).await
     }
 
@@ -46,18 +50,10 @@ impl ShardApi {
         if request.records.len() > RECORDS_PER_COMMAND {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
-        let (records, put_micros) = (request.records, crate::images::now_micros());
-        let (vectors, quantization) = (Some(vector_set(&header.vectors, header.last_vector_id)), header.quantization);
-        let records = records.into_iter().map(|record| without_dropped(record, &header)).collect();
-        let command = Command::Put(PutRecords { vectors, records, quantization, put_micros, ..Default::default() });
-        let command = self.command(&header, request.request_id, command);
+        let restored = |record| PutRecord { mode: PutMode::Restore.into(), ..record };
+        let put = put_of(&header, request.records.into_iter().map(restored).collect());
+        let command = command_for(&header, &request.request_id, Command::Put(put));
         let (_, applied_index) = shard.propose_command(command, deadline).await?;
         Ok(ImportRecordsResponse { applied_index })
     }
-}
-
-/// The sender may have learnt since it made the record that one of its vectors is dropped.
-fn without_dropped(mut record: PutRecord, header: &GroupRequestHeader) -> PutRecord {
-    record.embeddings.retain(|id, _| header.vectors.iter().any(|vector| vector.id == *id));
-    record
 }

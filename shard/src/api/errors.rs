@@ -3,7 +3,6 @@
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_proto::internal::v1::ImageRefusal;
 
 use crate::group::state_machine::StateError;
 use crate::store::StoreError;
@@ -17,7 +16,7 @@ impl From<StateError> for ApiError {
             StateError::BackupExpired => Reason::BackupExpired,
             StateError::TooManyBackups(_) => Reason::Overloaded,
             StateError::Dropped => Reason::CollectionNotFound,
-            StateError::VectorDropped => Reason::VectorNotFound,
+            StateError::FieldDropped => Reason::FieldNotFound,
             StateError::SlotsMoved => Reason::SlotsMoved,
             StateError::Store(_)
             | StateError::File { .. }
@@ -46,29 +45,6 @@ pub(super) fn answer_too_large() -> ApiError {
     ApiError::new(Reason::MessageTooLarge, message).with_limit("message bytes", limit)
 }
 
-/// A command was refused and had no effect.
-pub(super) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
-    match why {
-        ImageRefusal::CollectionDropped => {
-            ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with("uid", uid)
-        }
-        ImageRefusal::Dimension => ApiError::new(
-            Reason::InvalidEmbedding,
-            format!("collection {uid} has embeddings of another dimension; refresh the collection"),
-        ),
-        ImageRefusal::RequestIdReused => {
-            ApiError::field("request_id", "was used before, for another write: use a new one for each write")
-        }
-        ImageRefusal::StaleVectors => ApiError::new(
-            Reason::VectorsChanged,
-            format!("collection {uid} has got another vector just now: try again"),
-        ),
-        ImageRefusal::SlotsMoved => StateError::SlotsMoved.into(),
-        ImageRefusal::OutOfStep => {
-            ApiError::new(Reason::MembersChanged, "the move of slots is at another step than the request expects")
-        }
-        ImageRefusal::Invalid | ImageRefusal::Unspecified => {
-            ApiError::new(Reason::Internal, "a replicated command was not understood")
-        }
-    }
+pub(super) fn cluster_forming() -> ApiError {
+    ApiError::new(Reason::ClusterForming, "the cluster is not formed yet: it waits for all nodes of the peer list")
 }

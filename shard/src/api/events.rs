@@ -2,13 +2,17 @@
 
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::*;
+use omma_proto::internal::v1::{
+    AnnounceSubscriptionRequest, AnnounceSubscriptionResponse, ListGroupEventsRequest, ListGroupEventsResponse,
+    PutRecords,
+};
 
-use super::search::ResponseBudget;
-use super::{ApiResult, BudgetedResult, ShardApi, errors};
+use super::errors;
+use super::read::ResponseBudget;
+use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
-use crate::images::command::vector_set;
 use crate::node::blocking;
+use crate::node::propose::put_of;
 
 impl ShardApi {
     pub(super) async fn announce(
@@ -20,12 +24,7 @@ impl ShardApi {
         let uid = header.collection_uid;
         // A group that knows of more than the metadata would refuse all puts.
         let watchlist = self.node.watchlist(uid, request.subscription_id, deadline).await?;
-        let put = PutRecords {
-            vectors: Some(vector_set(&header.vectors, header.last_vector_id)),
-            quantization: header.quantization,
-            last_subscription_id: Some(watchlist.last_id),
-            ..PutRecords::default()
-        };
+        let put = PutRecords { last_subscription_id: Some(watchlist.last_id), ..put_of(&header, Vec::new()) };
         shard.propose("", uid, Command::Put(put), deadline).await?;
         Ok(AnnounceSubscriptionResponse {})
     }

@@ -1,13 +1,17 @@
 //! Returns images of one group by id. Lists and counts those that match a filter.
 
 use omma_common::deadline::Deadline;
-use omma_proto::internal::v1::*;
+use omma_common::filter::{all_of, not};
+use omma_proto::internal::v1::{
+    CountGroupRequest, CountGroupResponse, GetImagesRequest, GetImagesResponse, ListGroupRequest, ListGroupResponse,
+};
+use omma_proto::v1::Filter;
 
-use super::search::{GroupRead, ResponseBudget, barrier};
-use super::{ApiResult, BudgetedResult, ShardApi};
-use crate::group::state_machine::StateError;
+use super::read::{GroupRead, ResponseBudget};
+use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
+use crate::api::read::barrier;
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, ImageFields, ListOptions};
+use crate::images::{Expiry, ListOptions};
 use crate::node::blocking;
 
 impl ShardApi {
@@ -43,29 +47,24 @@ impl ShardApi {
 }
 
 impl GroupRead {
-    fn fields(&self, embedding: bool, thumbnail: bool, marks: bool) -> ImageFields<'_> {
-        ImageFields { embedding, thumbnail, marks, names: &self.header.vectors }
-    }
-
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
-        let are_still_served = self.state.serves(&request.ids)?;
-        let expiry = Expiry::of(&self.header);
-        let parts = self.fields(request.include_embedding, request.include_thumbnail, request.include_marks);
+        let (snapshot, expiry) = (self.state.snapshot_of(self.header.collection_uid)?, Expiry::of(&self.header));
         let (mut images, mut budget) = (Vec::new(), ResponseBudget::new(&self.node, request.client));
         for id in &request.ids {
             self.check_deadline()?;
-            let found = self.state.get(self.header.collection_uid, id, parts).map_err(|e| self.error(e))?;
-            if let Some(image) =
-                found.filter(|image| !expiry.as_ref().is_some_and(|expiry| expiry.includes(&image.attributes)))
-            {
+            if let Some(image) = snapshot.get(id, &request.field_ids, expiry.as_ref()).map_err(|e| self.error(e))? {
                 budget.take(&image)?;
                 images.push(image);
             }
         }
-        if are_still_served() {
-            Ok(budget.attach_to(GetImagesResponse { images }))
-        } else {
-            Err(StateError::SlotsMoved.into())
+        Ok(budget.attach_to(GetImagesResponse { images }))
+    }
+
+    /// `filter` without the expired images. Usually there are none. Then `filter` stays as it is, because that is faster.
+    fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
+        match Expiry::of(&self.header).filter(|expiry| self.state.has_expired(self.header.collection_uid, expiry)) {
+            Some(expiry) => Some(all_of(filter.into_iter().chain([not(expiry.filter())]))),
+            None => filter,
         }
     }
 
@@ -77,7 +76,7 @@ impl GroupRead {
             order: request.order.as_ref(),
             after: &request.after,
             count: request.count as usize,
-            parts: self.fields(request.include_embedding, request.include_thumbnail, request.include_marks),
+            fields: &request.field_ids,
             slots: Some(&slots),
         };
         let page = self.state.list(self.header.collection_uid, &options).map_err(|e| self.error(e))?;

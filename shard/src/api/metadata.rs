@@ -6,10 +6,15 @@ use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::metadata_service_server::MetadataService;
-use omma_proto::internal::v1::{self as proto, *};
+use omma_proto::internal::v1::{
+    self as proto, DiscoverRequest, DiscoverResponse, GetMetadataRequest, GetMetadataResponse, JoinRequest,
+    JoinResponse, Metadata, MetadataCommand, MetadataRefusal, ProposeMetadataRequest, ProposeMetadataResponse, PutNode,
+};
 use tonic::{Request, Response};
 
-use super::{ApiResult, RpcResult, errors};
+use super::errors::{self, cluster_forming};
+use super::shard_api::{ApiResult, RpcResult};
+use crate::features;
 use crate::group::Barrier;
 use crate::node::{Node, peers};
 
@@ -28,7 +33,8 @@ impl MetadataService for Node {
         let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
         let newer = other || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: newer.then(|| for_coordinators(&metadata)),
+            metadata: newer.then(|| for_coordinators(&metadata, request.backup_of)),
+            sources: if newer { features::addable() } else { Vec::new() },
             leaders: self.leader_hints(),
             traits: self.models.traits(),
         }))
@@ -70,10 +76,14 @@ impl MetadataService for Node {
     }
 }
 
-/// The metadata without their large parts, which only shard nodes need.
-fn for_coordinators(metadata: &Metadata) -> Metadata {
+/// The metadata without their large parts, which only shard nodes need, and the backup of the collection `backup_of`.
+fn for_coordinators(metadata: &Metadata, backup_of: u64) -> Metadata {
     let mut metadata = Metadata { requests: Vec::new(), ..metadata.clone() };
-    metadata.subscriptions.iter_mut().for_each(|entry| entry.embedding.clear());
+    metadata
+        .subscriptions
+        .iter_mut()
+        .filter(|entry| entry.collection_uid != backup_of)
+        .for_each(|entry| entry.embedding.clear());
     metadata
 }
 
@@ -85,10 +95,6 @@ fn check_command(command: &MetadataCommand) -> ApiResult<()> {
         }
         _ => Ok(()),
     }
-}
-
-pub(super) fn cluster_forming() -> ApiError {
-    ApiError::new(Reason::ClusterForming, "the cluster is not formed yet: it waits for all nodes of the peer list")
 }
 
 /// A new node at a known address replaces the node that the cluster knows there. It must be the node that answers at this
@@ -137,8 +143,10 @@ fn check_join(metadata: &Metadata, request: &JoinRequest) -> ApiResult<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use omma_proto::internal::v1::{RaiseFeatureLevel, SetMovesPaused};
     use omma_proto::v1::VectorSpace;
+
+    use super::*;
 
     #[test]
     fn only_nodes_raise_the_feature_level() {

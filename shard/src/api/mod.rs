@@ -2,8 +2,7 @@
 
 mod access;
 mod backup;
-mod checks;
-mod copies;
+mod duplicates;
 mod encode;
 mod errors;
 mod events;
@@ -12,14 +11,14 @@ mod list;
 mod metadata;
 mod models;
 mod placement;
-mod records;
+mod read;
 mod search;
+mod shard_api;
 mod write;
 
 use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
-use omma_common::error::ApiError;
 use omma_common::fair::QuotaGuard;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::rpc::{RpcLayer, Traces};
@@ -29,20 +28,32 @@ use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
 use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
 use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
 use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
-use omma_proto::internal::v1::*;
+use omma_proto::internal::v1::{
+    AnnounceSubscriptionRequest, AnnounceSubscriptionResponse, BeginGroupBackupRequest, BeginGroupBackupResponse,
+    ChangeDuplicatesRequest, ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest,
+    DeleteImagesResponse, DropCollectionRequest, DropCollectionResponse, EncodePictureRequest, EncodePictureResponse,
+    EncodeTextRequest, EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
+    GetNodeStatusRequest, GetNodeStatusResponse, GetStandInsRequest, GetStandInsResponse, ImportRecordsRequest,
+    ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
+    LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PrepareModelRequest,
+    PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, PutImagesRequest, PutImagesResponse,
+    ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse,
+    ReadProjectionRequest, ReadProjectionResponse, SearchGroupRequest, SearchGroupResponse, StoreModelFileRequest,
+    StoreModelFileResponse,
+};
 use tokio::net::TcpListener;
+use tonic::Request;
 use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::service::Routes;
 use tonic::transport::Server;
-use tonic::{Request, Response, Status};
 use tower::layer::{Layer, layer_fn};
 use tower::util::MapResponseLayer;
 use tower::{BoxError, service_fn};
 
-use self::checks::check_cluster;
-use crate::group::{GroupError, RaftApi};
-use crate::node::{LocalReplica, Node, blocking};
+use self::shard_api::{ApiResult, RpcResult, ShardApi};
+use crate::group::RaftApi;
+use crate::node::{Node, blocking};
 
 /// Most calls of one connection that its peer cancelled before this node has read them. With more, h2 closes the connection
 /// and all its calls. A node that was stopped for a second finds many. h2's default, 20, protects servers from hostile
@@ -110,16 +121,6 @@ fn keep_memory(mut answer: http::Response<Body>) -> http::Response<Body> {
     }
 }
 
-/// The shard service: writes and reads of this node's replicas.
-struct ShardApi {
-    node: Arc<Node>,
-}
-
-type ApiResult<T> = Result<T, ApiError>;
-/// A large answer, whose memory stays reserved until it is sent.
-type BudgetedResult<T> = ApiResult<Response<T>>;
-type RpcResult<T> = Result<Response<T>, Status>;
-
 /// Implements the service from a table: each RPC, and the method that serves it within the caller's deadline.
 macro_rules! shard_service {
     ($($rpc:ident($request:ty) -> $response:ty = $method:ident;)*) => {
@@ -138,7 +139,9 @@ shard_service! {
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;
-    find_copies(FindCopiesRequest) -> FindCopiesResponse = copies;
+    match_pictures(MatchPicturesRequest) -> MatchPicturesResponse = match_pictures;
+    change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
+    get_stand_ins(GetStandInsRequest) -> GetStandInsResponse = stand_ins;
     locate_picture(LocatePictureRequest) -> LocatePictureResponse = locate;
     encode_picture(EncodePictureRequest) -> EncodePictureResponse = encode_one_picture;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
@@ -160,18 +163,6 @@ shard_service! {
 }
 
 impl ShardApi {
-    /// This node's replica of the group that a request is for.
-    fn local_replica(&self, header: Option<GroupRequestHeader>) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
-        let header = header.ok_or_else(|| errors::missing("header"))?;
-        check_cluster(&header.cluster_id, &self.node.metadata.current().cluster_id)?;
-        let shard = self.node.local_replica(header.group_id).ok_or_else(|| errors::unknown_group(header.group_id))?;
-        if self.node.host.is_damaged(header.group_id) {
-            let why = "this replica is damaged and about to be built again";
-            return Err(GroupError::unavailable(header.group_id, why).into());
-        }
-        Ok((shard, header))
-    }
-
     async fn status(&self, _: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
         // On a blocking thread, because it takes many locks. Replicas hold them only briefly while they apply commands.

@@ -1,10 +1,17 @@
 //! Receives, serves and prepares the files of models, and applies projections.
 
 use omma_common::deadline::Deadline;
-use omma_common::model_files;
-use omma_proto::internal::v1::*;
+use omma_common::error::ApiError;
+use omma_common::{model_files, vector};
+use omma_proto::internal::v1::{
+    PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, ReadModelFileRequest,
+    ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, StoreModelFileRequest,
+    StoreModelFileResponse,
+};
 
-use super::{ApiResult, ShardApi, errors};
+use super::errors;
+use super::shard_api::{ApiResult, ShardApi};
+use crate::features::projection::project;
 use crate::node::blocking;
 
 impl ShardApi {
@@ -41,9 +48,9 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<ProjectEmbeddingResponse> {
         let ProjectEmbeddingRequest { projection, embedding } = request;
-        let matrix = self.node.models.projections.get(&projection.unwrap_or_default()).await?;
-        let embedding = blocking(move || matrix.apply(&embedding, embedding.len() / size_of::<f32>())).await?;
-        Ok(ProjectEmbeddingResponse { embedding })
+        let input = vector::from_bytes(&embedding).map_err(|problem| ApiError::field("embedding", problem))?;
+        let projected = project(&self.node, &projection.unwrap_or_default(), input.into()).await?;
+        Ok(ProjectEmbeddingResponse { embedding: vector::to_bytes(&projected.whole) })
     }
 
     pub(super) async fn projection(
@@ -51,7 +58,7 @@ impl ShardApi {
         request: ReadProjectionRequest,
         _: Deadline,
     ) -> ApiResult<ReadProjectionResponse> {
-        let matrix = self.node.models.projections.get(&request.projection.unwrap_or_default()).await?;
-        Ok(ReadProjectionResponse { numbers: blocking(move || matrix.to_bytes()).await })
+        let weights = self.node.models.projections.get(&request.projection.unwrap_or_default()).await?;
+        Ok(ReadProjectionResponse { weights: blocking(move || vector::to_bytes(&weights)).await })
     }
 }

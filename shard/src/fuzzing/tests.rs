@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use image::{ImageFormat, RgbImage};
+use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+use omma_index::attributes::AttributeIndex;
+use omma_index::{IndexConfig, LiveIndex, Quantization};
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::raft_entry::Payload;
@@ -16,10 +19,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::*;
+use crate::group::state_machine::StateMachine;
+use crate::images::tests::support::{FIRST, attributes_value, embedding_value, one_vector};
 use crate::random_attributes::attributes as some_attributes;
 use crate::store::Store;
-use omma_index::attributes::AttributeIndex;
-use omma_index::{IndexConfig, LiveIndex, Quantization};
 
 /// Time limit for one file. The slowest takes a hundredth of it; an attacker could keep threads busy with a slower one.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -60,6 +63,16 @@ fn every_file_of_the_corpora_is_harmless() {
         }
         assert!(files > 0, "the corpus of {target} is empty");
     }
+}
+
+/// A seed that is refused at once would leave most of its target untried.
+#[test]
+fn the_seed_of_snapshots_is_valid() {
+    let folder = tempfile::tempdir().unwrap();
+    let state = crate::images::tests::open(&folder);
+    let bytes: Vec<u8> = a_snapshot().iter().flat_map(Message::encode_length_delimited_to_vec).collect();
+    state.install(Default::default(), Box::new([Ok(bytes.into())].into_iter())).unwrap();
+    assert_eq!(state.stats().images, 1);
 }
 
 /// Writes the seeds to the folder `OMMA_FUZZ_SEEDS`, if that is set.
@@ -132,7 +145,7 @@ fn an_attribute_index() -> Vec<u8> {
     let mut rng = StdRng::seed_from_u64(1);
     let mut index = AttributeIndex::default();
     (1..20).for_each(|n| index.insert(n << 12, &some_attributes(&mut rng)));
-    omma_index::attributes::fuzzing::exported(&RwLock::new(index), u64::MAX)
+    omma_index::attributes::fuzzing::exported(&RwLock::new(index))
 }
 
 /// Two frames: an entry of 9 bytes with index 3 and metadata of 2 bytes; then an entry, a truncation and a purge.
@@ -170,10 +183,7 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
         }),
         Command::PutNode(node::PutNode { node: Some(one(3)) }),
         Command::CreateCollection(node::CreateCollection {
-            name: "photos".into(),
-            vectors: vec![omma_proto::v1::NewVector { name: "v".into(), vector_space: space(), ..Default::default() }],
-            request_id: "r".into(),
-            ..Default::default()
+            collection: Some(crate::metadata::testing::collection("photos")),
         }),
         Command::BeginMove(node::BeginMove { group_id: 1, r#move: Some(move_to), epoch: 2 }),
         Command::EndMove(node::EndMove { group_id: 1, to_node_id: 3, done: true, epoch: 3 }),
@@ -189,14 +199,10 @@ fn a_cluster() -> Vec<node::MetadataCommand> {
 }
 
 fn a_record() -> node::StoredRecord {
-    let value = pb::AttributeValue { kind: Some(pb::attribute_value::Kind::IntegerValue(7)) };
     node::StoredRecord {
         id: "cat.jpg".into(),
-        attributes: [("size".to_owned(), value)].into(),
         content_digest: vec![1; 32].into(),
-        record_digest: vec![2; 16].into(),
         create_micros: 1_700_000_000_000_000,
-        thumbnail_bytes: 0,
     }
 }
 
@@ -205,21 +211,16 @@ fn an_outcome() -> node::StoredOutcome {
 }
 
 fn a_collection() -> node::StoredCollection {
-    node::StoredCollection {
-        uid: 1,
-        vectors: crate::images::command::one_vector(2).unwrap().vectors,
-        last_vector_id: 1,
-        ..Default::default()
-    }
+    node::StoredCollection { uid: 1, schema: one_vector(2), ..Default::default() }
 }
 
 fn a_snapshot() -> Vec<node::SnapshotItem> {
     let start =
-        node::SnapshotStart { format: 4, collections: vec![a_collection()], applied_index: 9, ..Default::default() };
-    let values = [0.6f32, 0.8].iter().flat_map(|x| x.to_le_bytes()).collect::<Vec<_>>().into();
-    let (embeddings, thumbnail) = ([(1, node::KeyedEmbedding { key: 6 << 12, values })].into(), vec![5; 9].into());
-    let record =
-        node::SnapshotRecord { collection_uid: 1, key: 5 << 12, record: Some(a_record()), embeddings, thumbnail };
+        node::SnapshotStart { format: 5, collections: vec![a_collection()], applied_index: 9, ..Default::default() };
+    let attributes = attributes_value([("size".to_owned(), omma_proto::attributes::integer(7))].into());
+    let values = [(ATTRIBUTES, attributes), (THUMBNAIL, vec![5; 9].into()), (FIRST, embedding_value(&[0.6, 0.8]))];
+    let values = values.map(|(field, bytes)| (field, node::StoredValue { version: 6 << 12, bytes })).into();
+    let record = node::SnapshotRecord { collection_uid: 1, doc: 5 << 12, record: Some(a_record()), values };
     let end = node::SnapshotEnd { records: 1 };
     let items = [Item::Start(start), Item::Outcome(an_outcome()), Item::Record(record), Item::End(end)];
     items.into_iter().map(|item| node::SnapshotItem { item: Some(item) }).collect()
@@ -267,7 +268,7 @@ fn messages() -> Vec<Vec<u8>> {
 /// One record of each kind, in the order of `stored`.
 fn records() -> Vec<Vec<u8>> {
     let manifest = node::CheckpointManifest {
-        graphs: vec![node::CheckpointGraph { vector_id: 1, watermark: 4096, count: 1 }],
+        graphs: vec![node::CheckpointGraph { field_id: FIRST, watermark: 4096, count: 1 }],
         collection: None,
         files: Some(node::CheckpointFiles {
             parts: 2,
@@ -279,7 +280,7 @@ fn records() -> Vec<Vec<u8>> {
         a_record().encode_to_vec(),
         a_collection().encode_to_vec(),
         an_outcome().encode_to_vec(),
-        [0.6f32, 0.8].iter().flat_map(|x| x.to_le_bytes()).collect(),
+        [&[0][..], &embedding_value(&[0.6, 0.8])].concat(),
         vec![0, 0, 0, 0, 0, 0, 0, 7],
         manifest.encode_to_vec(),
     ]

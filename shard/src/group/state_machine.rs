@@ -32,9 +32,9 @@ pub enum StateError {
     /// The collection was deleted.
     #[error("the collection was deleted")]
     Dropped,
-    /// The named vector was dropped.
-    #[error("the vector was dropped")]
-    VectorDropped,
+    /// A field was dropped, or the caller does not know the latest one.
+    #[error("the collection's fields have changed")]
+    FieldDropped,
     /// The group does not own all slots of the request, or some of them are moving.
     #[error("slots of the request have moved or are moving; refresh the cluster map")]
     SlotsMoved,

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use omma_proto::internal::v1::{CheckpointManifest, StoredCollection, StoredOutcome, StoredRecord};
 use prost::Message;
 
-use super::apply::digest;
-use super::persist::embeddings::embeddings_from;
-use super::persist::records::records_from;
+use super::replica::generations::state_table;
+use super::store::documents::{Images, open_embeddings, open_value};
+use super::store::{digest, keys};
 use super::transfer::snapshot;
-use crate::format::{open_embedding, open_message, open_u64, with_checksum};
+use crate::format::{open_message, open_u64, with_checksum};
 use crate::store::Store;
 
 const GROUP: u32 = 1;
@@ -21,12 +21,16 @@ const GROUP: u32 = 1;
 /// If they are not, or if the store fails.
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
-    let table = super::replica_data::state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
+    let table = state_table(store, GROUP, 0).unwrap_or_else(|e| panic!("{e}"));
     let taken = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
     if taken.is_ok() {
         for uid in 0..4 {
-            records_from(&table, uid, 0).for_each(|record| drop(record.unwrap_or_else(|e| panic!("{e}"))));
-            embeddings_from(&table, uid, 1, 0).for_each(drop);
+            let stored = table.get(keys::collection(uid)).unwrap_or_else(|e| panic!("{e}"));
+            let collection: StoredCollection = stored.and_then(|stored| message(&stored)).unwrap_or_default();
+            let images = Images { table: &*table, collection: &collection };
+            images
+                .scan(0, &Vec::from_iter(images.all_fields()))
+                .for_each(|one| drop(one.unwrap_or_else(|e| panic!("{e}"))));
         }
     }
     table.remove_prefix(&[]).unwrap_or_else(|e| panic!("{e}"));
@@ -38,10 +42,10 @@ pub fn stored(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     for value in [bytes.to_owned(), with_checksum(bytes)] {
         match kind % 6 {
-            0 => drop(message::<StoredRecord>(&value).map(|m| digest::from_bytes(&m.record_digest))),
+            0 => drop(message::<StoredRecord>(&value)),
             1 => drop(message::<StoredCollection>(&value).map(|m| digest::from_bytes(&m.digest))),
             2 => drop(message::<StoredOutcome>(&value)),
-            3 => drop(open_embedding(&value)),
+            3 => drop(open_value(1, &value).and_then(|value| open_embeddings(&value.bytes))),
             4 => drop(open_u64("number", &value)),
             _ => drop(message::<CheckpointManifest>(&value)),
         }

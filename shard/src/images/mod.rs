@@ -1,41 +1,38 @@
-//! The image state machine: the images that one replica of a shard group holds.
+//! The image state machine: the images that one replica of a shard group holds. It knows the kinds of fields, and no feature.
 //!
-//! [`apply`] changes them by committed commands, [`read`] finds them, [`persist`] keeps them on disk, and [`transfer`] moves
-//! them to other groups, replicas and backups. All four work on the [`ImageState`], which the files of this folder define.
+//! Each module uses only those before it: `store` (the table), `indexes` (of each collection), `replica` (both, and their
+//! versions), `apply` (committed commands), `maintenance`, `state`, `read`, `transfer` (to other groups, replicas and backups).
 
 mod apply;
-mod collection;
-pub(crate) mod colours;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
-mod persist;
+mod indexes;
+mod maintenance;
+pub mod offline;
 mod read;
-mod replica_data;
-mod sequence_lock;
+mod replica;
 mod state;
+mod state_machine;
+mod store;
 mod transfer;
-mod vector_index;
 
-pub use apply::create_time::now_micros;
-pub use apply::{command, digest_history};
-pub use collection::ImagesConfig;
-pub use persist::images::ImageFields;
-pub use persist::offline;
-pub(crate) use persist::preload::Preloads;
+pub use apply::command;
+pub use indexes::cache::RecordCache;
+pub use indexes::config::ImagesConfig;
 pub use read::count::MAX_DELETES;
-pub use read::duplicates::{Scan, Unmatched};
-pub use read::expiry::Expiry;
-pub use read::get::StoredPicture;
-pub use read::lacking::{FillInput, Lacking};
 pub use read::list::ListOptions;
-pub use read::ranking::{ImageQuery, VectorTerm};
+pub(crate) use read::neighbours::{Nearest, Scope, best_part};
 pub use read::recall;
-pub use read::record_cache::RecordCache;
-pub(crate) use read::regions::{best_part, discounted};
+pub(crate) use read::scan::{Scan, Scanned};
+pub(crate) use read::snapshot::{Selecting, Snapshot};
+pub use replica::digest_history;
+pub(crate) use replica::preload::Preloads;
 pub use state::{ImageState, StateStats};
+pub(crate) use store::documents::{Document, image_count_of, schema_of};
+pub use store::expiry::Expiry;
+pub(crate) use store::keys::DocId;
+pub use store::slots;
 pub(crate) use transfer::move_steps;
-pub use transfer::slots;
 
 #[cfg(test)]
-mod tests;
-pub(crate) use persist::sixteen_bits;
+pub(crate) mod tests;

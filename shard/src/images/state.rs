@@ -1,27 +1,23 @@
-//! The image state of one replica: opens it, replaces it by a snapshot, and reports its counters.
+//! The image state of one replica: opens it, and reports its counters.
 
 use std::any::Any;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
 use omma_common::ids::GroupId;
-use omma_proto::internal::v1::{StoredCollection, StoredSlotMove};
-use parking_lot::{Mutex, RwLock};
+use omma_common::schema::built_in::THUMBNAIL;
+use omma_proto::internal::v1::{DigestMark, StoredCollection, StoredSlotMove};
 
-use super::apply::digest;
-use super::collection::ImagesConfig;
-use super::persist::keys;
-use super::persist::maintenance::Maintenance;
-use super::persist::preload::Preloaded;
-use super::replica_data::{
-    ReplicaData, current_generation, remove_generation, remove_other_generations, state_table, switch_generation,
-};
-use super::transfer::backup_snapshot::BackupSnapshots;
-use super::transfer::snapshot;
-use crate::group::state_machine::{SnapshotChunks, StateError};
+use super::ImagesConfig;
+use super::maintenance::Maintenance;
+use super::replica::data::ReplicaData;
+use super::replica::preload::Preloaded;
+use super::replica::{Inner, generations};
+use super::store::outcomes::between;
+use super::store::{digest, keys};
+use crate::group::state_machine::StateError;
 use crate::store::Store;
 
 /// The images of one replica. Clones share them.
@@ -29,18 +25,6 @@ use crate::store::Store;
 pub struct ImageState {
     pub(super) inner: Arc<Inner>,
     _maintenance: Arc<Maintenance>,
-}
-
-pub(super) struct Inner {
-    pub(super) group: GroupId,
-    pub(super) store: Store,
-    data: RwLock<Arc<ReplicaData>>,
-    /// When this process last wrote a checkpoint.
-    pub(super) checkpointed: Mutex<Option<Instant>>,
-    /// Records received so far of the snapshot that is being installed.
-    received: AtomicU64,
-    /// Snapshots of running backups.
-    pub(super) backup_snapshots: BackupSnapshots,
 }
 
 /// Counters of a replica's state.
@@ -87,19 +71,14 @@ impl ImageState {
         config: &ImagesConfig,
         preloaded: Preloaded,
     ) -> Result<Self, StateError> {
-        let generation = current_generation(&store, group)?;
-        remove_other_generations(&store, group, generation)?;
-        let data = ReplicaData::open(&store, group, generation, config)?.open_collections(preloaded)?;
-        let inner = Arc::new(Inner {
-            group,
-            store,
-            data: RwLock::new(Arc::new(data)),
-            checkpointed: Mutex::default(),
-            received: AtomicU64::new(0),
-            backup_snapshots: BackupSnapshots::default(),
-        });
+        let inner = Arc::new(Inner::open(store, group, config, preloaded)?);
         let maintenance = Arc::new(Maintenance::start(inner.clone())?);
         Ok(Self { inner, _maintenance: maintenance })
+    }
+
+    /// Durably removes everything stored for `group`. Its state must not be in use.
+    pub fn remove(store: &Store, group: GroupId) -> Result<(), StateError> {
+        generations::remove_all(store, group)
     }
 
     pub(super) fn data(&self) -> Arc<ReplicaData> {
@@ -126,7 +105,8 @@ impl ImageState {
         };
         drop(apply_lock);
         stats.images = stats.collections.iter().map(|c| c.image_count).sum();
-        stats.thumbnail_bytes = stats.collections.iter().map(|c| c.thumbnail_bytes).sum();
+        stats.thumbnail_bytes =
+            stats.collections.iter().filter_map(|c| c.totals.get(&THUMBNAIL)).map(|totals| totals.bytes).sum();
         stats.received = self.inner.received.load(Ordering::Relaxed);
         stats.checkpoint_age = self.inner.checkpointed.lock().map(|at| at.elapsed());
         let live = data.collections.all_live();
@@ -139,6 +119,24 @@ impl ImageState {
             stats.unsaved += index.graph.saturating_sub(collection.covered.lock().count) as u64;
         }
         stats
+    }
+
+    /// The digests at recent indexes and the current one, oldest first.
+    pub fn digest_history(&self) -> Vec<DigestMark> {
+        let data = self.data();
+        // Stops apply, so that index and digest match.
+        let _apply_lock = data.apply_lock.lock();
+        let mut digests: Vec<DigestMark> = data.digest_history.lock().0.iter().cloned().collect();
+        let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
+        digests.push(DigestMark { applied_index: data.applied(), digest });
+        digests
+    }
+
+    /// Whether the group remembers an outcome from log index `until` or before.
+    pub fn remembers_outcomes(&self, until: u64) -> Result<bool, StateError> {
+        let data = self.data();
+        let oldest = between(&data.table, data.forgotten.load(Ordering::Relaxed), until).next();
+        Ok(oldest.transpose()?.is_some())
     }
 
     /// The slot move in which the group takes part, and the id of the latest move in which it took part.
@@ -163,37 +161,8 @@ impl ImageState {
         vectors.iter().map(|vector| vector.index.backlog()).max().unwrap_or(0)
     }
 
-    /// A collection's named vectors and counts; `None` if this group's log has never named it.
-    pub fn collection(&self, uid: u64) -> Option<StoredCollection> {
+    /// A collection's schema and counts; `None` if this group's log has never named it.
+    pub fn collection(&self, uid: u64) -> Option<Arc<StoredCollection>> {
         self.data().collections.stored(uid)
-    }
-}
-
-impl Inner {
-    pub(super) fn data(&self) -> Arc<ReplicaData> {
-        self.data.read().clone()
-    }
-
-    /// Writes a snapshot as the next generation, and switches to it. Reads use the old one until then.
-    pub(super) fn install(&self, raft: &Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
-        let Self { group, store, data, received, .. } = self;
-        let (config, generation) = (self.data().config.clone(), self.data().generation + 1);
-        remove_generation(store, *group, generation)?;
-        received.store(0, Ordering::Relaxed);
-        let written = snapshot::write(&state_table(store, *group, generation)?, raft, chunks, received);
-        received.store(0, Ordering::Relaxed);
-        written?;
-        switch_generation(store, *group, generation)?;
-        let installed = ReplicaData::open(store, *group, generation, &config)?.open_collections(Preloaded::new())?;
-        let old = std::mem::replace(&mut *data.write(), Arc::new(installed));
-        // Waits for readers of the old tables. If one takes too long, the next start removes the tables.
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while Arc::strong_count(&old) > 1 && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        if Arc::strong_count(&old) == 1 {
-            remove_generation(store, *group, old.generation)?;
-        }
-        Ok(())
     }
 }

@@ -4,80 +4,55 @@
 mod codes;
 mod comparing;
 mod eight_bits;
+mod fields;
 mod filters;
 mod graphs;
 mod lists;
-mod regions;
+mod moments;
 mod retries;
 mod simulation;
 mod slots_simulation;
 mod snapshots;
-mod vectors;
+pub(crate) mod support;
+mod updates;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use omma_common::schema::built_in::THUMBNAIL;
+use omma_index::{Quantization, dot};
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, DropRecords, GroupHit, ImageOutcome, PutRecord, PutRecords};
-use omma_proto::v1::{Filter, PutEffect};
+use omma_proto::internal::v1::{DeleteRecords, DropRecords, ImageOutcome};
+use omma_proto::v1::PutEffect;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
+use self::support::{FIRST, embedded, one_vector, put_in, with_value};
 use super::apply::command::{decode_outcome, encode};
-use super::replica_data::ReplicaData;
-use super::{ImageFields, ImageQuery, ImageState, ImagesConfig};
+use super::replica::Inner;
+use super::store::keys;
+use super::{ImageState, ImagesConfig};
 use crate::group::state_machine::{CommittedEntry, StateError, StateMachine};
-use crate::images::VectorTerm;
-use crate::images::command::one_vector;
 use crate::store::Store;
-use omma_index::{Quantization, dot};
 
-pub(super) const DIMENSION: usize = 16;
-pub(super) const UID: u64 = 7;
-pub(super) const WITH_EMBEDDING: ImageFields =
-    ImageFields { embedding: true, thumbnail: false, marks: false, names: &[] };
+pub(crate) const DIMENSION: usize = 16;
+pub(crate) const UID: u64 = 7;
 
-pub(super) fn seed() -> u64 {
+pub(crate) fn seed() -> u64 {
     let seed = std::env::var("OMMA_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
     println!("OMMA_SEED={seed}");
     seed
 }
 
-pub(super) fn open(dir: &TempDir) -> ImageState {
+pub(crate) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
     let config = ImagesConfig { precision: Some(Quantization::I16), index_threads: 2, ..ImagesConfig::default() };
     ImageState::open(store, 1, &config).unwrap()
 }
 
-impl ImageState {
-    /// The `k` images nearest to `query`.
-    pub(super) fn search(
-        &self,
-        uid: u64,
-        query: &[f32],
-        k: usize,
-        attributes: bool,
-    ) -> Result<Vec<GroupHit>, StateError> {
-        self.search_where(uid, query, k, None, attributes)
-    }
-
-    /// As [`ImageState::search`], among the images that satisfy `filter`.
-    pub(super) fn search_where(
-        &self,
-        uid: u64,
-        embedding: &[f32],
-        k: usize,
-        filter: Option<&Filter>,
-        attributes: bool,
-    ) -> Result<Vec<GroupHit>, StateError> {
-        let vectors = VectorTerm::alone(1, embedding);
-        self.search_in(uid, &ImageQuery { vectors: &vectors, k, accuracy: 1.0, filter, slots: None, attributes })
-    }
-}
-
-pub(super) fn unit(rng: &mut StdRng) -> Vec<f32> {
+pub(crate) fn unit(rng: &mut StdRng) -> Vec<f32> {
     let mut v: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
     omma_common::vector::normalise(&mut v, DIMENSION).unwrap();
     v
@@ -89,17 +64,11 @@ fn thumbnail_bytes(embedding: &[f32]) -> usize {
 }
 
 pub(super) fn put(items: &[(String, Vec<f32>)]) -> Command {
-    let record = |(id, v): &(String, Vec<f32>)| PutRecord {
-        id: id.clone(),
-        embeddings: [(1, omma_common::vector::to_bytes(v))].into(),
-        thumbnail: vec![1; thumbnail_bytes(v)].into(),
-        ..PutRecord::default()
-    };
-    let records = items.iter().map(record).collect();
-    Command::Put(PutRecords { vectors: one_vector(DIMENSION as u32), records, ..PutRecords::default() })
+    let record = |(id, v): &(String, Vec<f32>)| with_value(embedded(id, v), THUMBNAIL, vec![1u8; thumbnail_bytes(v)]);
+    put_in(one_vector(DIMENSION), items.iter().map(record).collect())
 }
 
-pub(super) fn apply(state: &ImageState, index: u64, command: Command) -> ImageOutcome {
+pub(crate) fn apply(state: &ImageState, index: u64, command: Command) -> ImageOutcome {
     let command = Some(encode("", UID, command));
     let raft = Bytes::from(index.to_le_bytes().to_vec());
     decode_outcome(&state.apply(vec![CommittedEntry { index, command }], raft).unwrap()[0])
@@ -142,20 +111,20 @@ impl History {
         let stats = state.stats();
         assert_eq!((stats.images, stats.thumbnail_bytes), (self.model.len() as u64, thumbnails as u64));
         let ids: Vec<String> = (0..300).map(|i| format!("i{i}")).collect();
-        let found: Vec<_> = ids.iter().filter_map(|id| state.get(UID, id, WITH_EMBEDDING).unwrap()).collect();
+        let found: Vec<_> = ids.iter().filter_map(|id| Some((id, state.embedding_of(id)?))).collect();
         assert_eq!(found.len(), self.model.len());
-        for image in found {
-            let want = &self.model[&image.id];
-            assert_eq!(&image.embedding.unwrap().values, want);
-            let hits = state.search(UID, want, 3, false).unwrap();
-            assert_eq!(hits[0].id, image.id);
+        for (id, embedding) in found {
+            let want = &self.model[id];
+            assert_eq!(&embedding, want);
+            let hits = state.search(want, 3).unwrap();
+            assert_eq!(hits[0].id, *id);
             assert_eq!(hits[0].score, dot(want, want).min(1.0));
             assert!(hits.iter().all(|h| self.model.contains_key(&h.id)));
         }
     }
 }
 
-pub(super) fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while !holds() {
         assert!(Instant::now() < deadline, "{what}");
@@ -187,17 +156,15 @@ fn a_dropped_collection_leaves_nothing_behind() {
     history.run(&state, 100);
     apply(&state, 101, Command::Drop(DropRecords {}));
     assert_eq!(state.stats().images, 0);
-    assert!(matches!(state.search(UID, &[1.0; DIMENSION], 3, false), Err(StateError::Dropped)));
-    assert!(matches!(state.get(UID, "i1", WITH_EMBEDDING), Err(StateError::Dropped)));
-    let stored =
-        || super::persist::keys::contents(UID).iter().map(|p| state.data().table.prefix(p).count()).sum::<usize>();
+    assert!(matches!(state.search(&[1.0; DIMENSION], 3), Err(StateError::Dropped)));
+    assert!(matches!(state.get(UID, "i1", &[FIRST]), Err(StateError::Dropped)));
+    let stored = || keys::contents(UID).iter().map(|p| state.data().table.prefix(p).count()).sum::<usize>();
     until("its records are removed", || state.data().collections.awaiting_cleanup().is_empty());
     assert_eq!(stored(), 0);
     drop(state);
     // Without maintenance, which would clean up at once.
     let store = Store::open(dir.path(), 64 << 20).unwrap();
-    let data = ReplicaData::open(&store, 1, 0, &ImagesConfig::default()).unwrap();
-    let data = data.open_collections(Default::default()).unwrap();
+    let data = Inner::open(store.clone(), 1, &ImagesConfig::default(), Default::default()).unwrap().data();
     assert!(data.collections.awaiting_cleanup().is_empty(), "a restart does not clean up again");
     drop((data, store));
 
@@ -224,9 +191,9 @@ fn searches_find_an_image_once_while_it_is_replaced() {
         for _ in 0..2 {
             threads.spawn(|| {
                 while !stop.load(std::sync::atomic::Ordering::Relaxed) {
-                    let hits = state.search(UID, &target, 3, false).unwrap();
+                    let hits = state.search(&target, 3).unwrap();
                     assert_eq!(hits.iter().map(|hit| hit.id.as_str()).collect::<Vec<_>>(), ["target", "opposite"]);
-                    assert!(state.get(UID, "target", WITH_EMBEDDING).unwrap().is_some());
+                    assert!(state.embedding_of("target").is_some());
                 }
             });
         }
@@ -237,11 +204,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
             let effects = apply(&state, index, put(&[("target".to_owned(), next.clone())])).effects;
             assert_eq!(effects, [PutEffect::Replaced as i32]);
-            assert_eq!(
-                state.search(UID, &next, 1, false).unwrap()[0].score,
-                dot(&next, &next).min(1.0),
-                "the one before"
-            );
+            assert_eq!(state.search(&next, 1).unwrap()[0].score, dot(&next, &next).min(1.0), "the one before");
         }
         stop.store(true, std::sync::atomic::Ordering::Relaxed);
     });

@@ -8,7 +8,7 @@ use omma_common::limits::MAX_ALIASES;
 use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRefusal, SetAlias};
 use omma_proto::v1::{Alias, Collection};
 
-use super::state::{Applied, done, live_collection, position};
+use super::effect::{Applied, done, live_collection, position};
 
 fn alias_position(metadata: &Metadata, name: &str) -> Result<usize, usize> {
     metadata.aliases.binary_search_by(|alias| alias.name.as_str().cmp(name))
@@ -58,11 +58,11 @@ pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> Applied {
 mod tests {
     use omma_proto::internal::v1::metadata_command::Command;
     use omma_proto::internal::v1::metadata_outcome::Outcome;
-    use omma_proto::internal::v1::{CreateCollection, MarkCollectionDeleting, MetadataCommand};
-    use omma_proto::v1::VectorSpace;
+    use omma_proto::internal::v1::{MarkCollectionDeleting, MetadataCommand};
 
     use super::*;
     use crate::metadata::state::apply;
+    use crate::metadata::testing;
 
     fn run(metadata: &mut Metadata, command: Command) -> Result<Collection, MetadataRefusal> {
         let index = metadata.version + 1;
@@ -73,9 +73,7 @@ mod tests {
     }
 
     fn create(name: &str) -> Command {
-        let vector_space = Some(VectorSpace { id: "s".into(), dimension: 4 });
-        let vectors = vec![omma_proto::v1::NewVector { name: "v".into(), vector_space, ..Default::default() }];
-        Command::CreateCollection(CreateCollection { name: name.into(), vectors, ..Default::default() })
+        testing::create(testing::collection(name))
     }
 
     fn set(name: &str, collection: &str, previous_collection: &str) -> Command {

@@ -11,9 +11,9 @@ use crate::group::state_machine::StateError;
 
 /// The lowest level that this version knows. Versions that know only lower ones read the log differently, and must never be
 /// in one cluster with this one.
-pub(crate) const OLDEST: u32 = 6;
+pub(crate) const OLDEST: u32 = 9;
 /// The highest level that this version knows. Below it, coordinators propose nothing that older nodes would refuse.
-pub(crate) const NEWEST: u32 = omma_common::limits::SUBSCRIPTIONS_FEATURE_LEVEL;
+pub(crate) const NEWEST: u32 = 9;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {

@@ -9,8 +9,8 @@ use omma_proto::internal::v1::{
     AddGroup, BeginSlotMove, Group, Metadata, MetadataRefusal, RetireGroup, SetGroups, SlotMove, SwitchSlots,
 };
 
+use super::effect::Changed;
 use super::nodes::replication;
-use super::state::Changed;
 use crate::images::slots::{slot_ranges, slot_set};
 
 /// Most ids of retired groups that are kept.
@@ -131,8 +131,9 @@ pub(super) fn retire(metadata: &mut Metadata, retire: &RetireGroup) -> Changed {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use omma_proto::internal::v1::{Node, SlotRange};
+
+    use super::*;
 
     fn cluster() -> Metadata {
         let nodes = (1..=3).map(|node_id| Node { node_id, ..Node::default() }).collect();

@@ -10,8 +10,8 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{Collection, Filter, JobState};
 use prost_types::Timestamp;
 
-use super::state::{Applied, Changed, Effect};
-use super::vectors;
+use super::effect::{Applied, Changed, Effect};
+use super::fields;
 use crate::images::slots::{slot_ranges, slot_set};
 
 /// Jobs that are kept after they have ended.
@@ -82,7 +82,7 @@ pub(super) fn check_room(metadata: &Metadata, count: usize) -> Result<(), Metada
     has_room.then_some(()).ok_or(MetadataRefusal::TooManyJobs)
 }
 
-/// Starts a job, and returns its id. A vector has one job at a time, and so have the duplicates: one that runs goes on, and
+/// Starts a job, and returns its id. A field has one job at a time, and so have the duplicates: one that runs goes on, and
 /// another one is replaced.
 pub(super) fn start(
     metadata: &mut Metadata,
@@ -106,13 +106,13 @@ pub(super) fn start(
         return Err(MetadataRefusal::TooManyJobs);
     }
     end_all(metadata, is_same, JobState::Cancelled, time);
-    let vector = collection.vectors.iter().find(|vector| work == Some(Work::FillVector(vector.id)));
+    let field = collection.fields.iter().find(|field| work == Some(Work::Backfill(field.id)));
     metadata.last_job_id += 1;
     metadata.jobs.push(JobEntry {
         id: metadata.last_job_id,
         collection_uid: uid,
         collection: collection.name.clone(),
-        vector: vector.map(|vector| vector.name.clone()).unwrap_or_default(),
+        field: field.map(|field| field.name.clone()).unwrap_or_default(),
         work,
         state: JobState::Running.into(),
         parts: vec![JobPart { slots: vec![SlotRange { first: 0, last: u32::from(SLOTS) - 1 }], ..JobPart::default() }],
@@ -190,7 +190,7 @@ pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> Changed {
     Ok(true)
 }
 
-/// Gives a job the state that follows from its parts, and completes its vector.
+/// Gives a job the state that follows from its parts, and completes its field.
 fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
     let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else { return };
     let is_finished = job.parts.iter().all(|part| part.finished);
@@ -203,11 +203,11 @@ fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
         return;
     }
     let mut collections = metadata.collections.iter_mut().flat_map(|entry| &mut entry.collection);
-    if let (Some(Work::FillVector(vector)), Some(collection)) =
+    if let (Some(Work::Backfill(field)), Some(collection)) =
         (&job.work, collections.find(|c| c.uid == job.collection_uid))
     {
-        vectors::complete(collection, *vector);
-        if collection.vectors.iter().any(|known| known.id == *vector && known.background) {
+        fields::complete(collection, *field);
+        if collection.fields.iter().any(|known| known.id == *field && known.background) {
             return;
         }
     }

@@ -2,7 +2,10 @@
 //! get replicas.
 
 mod aliases;
+mod collections;
+mod effect;
 pub(crate) mod feature_level;
+pub(crate) mod fields;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub(crate) mod groups;
@@ -15,7 +18,8 @@ mod requests;
 mod state;
 mod state_machine;
 pub(crate) mod subscriptions;
-pub(crate) mod vectors;
+#[cfg(test)]
+pub(crate) mod testing;
 
 pub(crate) use nodes::is_placed_on;
 pub use state_machine::MetadataStateMachine;

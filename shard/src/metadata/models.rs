@@ -5,8 +5,8 @@ use omma_common::limits::MAX_MODELS;
 use omma_proto::internal::v1::{Metadata, MetadataRefusal};
 use omma_proto::v1::Model;
 
-use super::state::Changed;
-use super::vectors::is_valid_space;
+use super::effect::Changed;
+use super::fields::is_valid_space;
 
 /// Adds a model. Two models never have the same name, or the same vector space.
 pub(super) fn put(metadata: &mut Metadata, model: Model) -> Changed {
@@ -25,18 +25,18 @@ pub(super) fn put(metadata: &mut Metadata, model: Model) -> Changed {
     }
 }
 
-/// Deletes a model, unless it is the default or a vector uses it.
+/// Deletes a model, unless it is the default or a field uses it.
 pub(super) fn delete(metadata: &mut Metadata, name: &str) -> Changed {
     let at = metadata.models.iter().position(|model| model.name == name).ok_or(MetadataRefusal::ModelNotFound)?;
-    let mut vectors = metadata.collections.iter().flat_map(|entry| &entry.collection).flat_map(|c| &c.vectors);
-    if metadata.models[at].vector_space == metadata.encoder_space || vectors.any(|vector| vector.model == name) {
+    let mut fields = metadata.collections.iter().flat_map(|entry| &entry.collection).flat_map(|c| &c.fields);
+    if metadata.models[at].vector_space == metadata.encoder_space || fields.any(|field| field.model == name) {
         return Err(MetadataRefusal::ModelInUse);
     }
     metadata.models.remove(at);
     Ok(true)
 }
 
-/// Deletes the model of a vector that is gone, if nothing else needs it.
+/// Deletes the model of a field that is gone, if nothing else needs it.
 pub(super) fn release(metadata: &mut Metadata, name: &str) {
     // A refusal says that it is needed.
     let _ = delete(metadata, name);

@@ -3,8 +3,8 @@
 
 use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRefusal, PreferLeader};
 
+use super::effect::Changed;
 use super::groups::{check_epoch, group};
-use super::state::Changed;
 
 /// Begins to move a replica. The receiving node learns from the map that it must make a copy.
 pub(super) fn begin(metadata: &mut Metadata, begin: BeginMove) -> Changed {
@@ -48,8 +48,9 @@ pub(super) fn prefer_leader(metadata: &mut Metadata, prefer: &PreferLeader) -> C
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use omma_proto::internal::v1::{Group, Node, ReplicaMove};
+
+    use super::*;
 
     fn cluster() -> Metadata {
         let nodes = (1..=4).map(|node_id| Node { node_id, address: node_id.to_string(), ..Node::default() });

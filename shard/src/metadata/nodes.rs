@@ -3,7 +3,7 @@
 use omma_proto::internal::v1::{Group, Metadata, MetadataRefusal, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
 
-use super::state::Changed;
+use super::effect::Changed;
 
 /// Most ids of removed nodes that are kept.
 const MAX_REMOVED_IDS: usize = 1000;

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use omma_common::limits::MAX_REMEMBERED_REQUESTS;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
-    Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity, SubscriptionEntry,
+    Metadata, MetadataCommand, MetadataRefusal, RememberedRequest, RequestIdentity, RestoreCollection,
+    SubscriptionEntry,
 };
 use omma_proto::v1::Subscription;
 
-use super::state::Effect;
+use super::effect::Effect;
 
 fn identity(remembered: &RememberedRequest) -> Option<&RequestIdentity> {
     remembered.command.as_ref()?.request.as_ref()
@@ -36,6 +37,7 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
     // Filters and embeddings may be large.
     match &mut command.command {
         Some(Command::StartDeletion(start)) => start.filter = None,
+        Some(Command::RestoreCollection(restore)) => *restore = RestoreCollection::default(),
         Some(Command::CreateSubscription(new)) => {
             let short = |own| Subscription { text: String::new(), image_id: String::new(), filter: None, ..own };
             *new = SubscriptionEntry { subscription: new.subscription.take().map(short), ..Default::default() };
@@ -65,13 +67,14 @@ fn forget_one(requests: &mut Vec<RememberedRequest>) {
 mod tests {
     use omma_common::limits::*;
     use omma_proto::internal::v1::metadata_outcome::Outcome;
-    use omma_proto::internal::v1::{CreateCollection, MetadataOutcome, SetAlias, SetMovesPaused};
-    use omma_proto::v1::VectorSpace;
+    use omma_proto::internal::v1::{MetadataOutcome, SetAlias, SetMovesPaused};
+    use omma_proto::v1::{Collection, Field, FieldKind, VectorSpace};
     use prost::Message;
 
     use super::*;
     use crate::metadata::state::apply;
     use crate::metadata::state_machine::MAX_SNAPSHOT_BYTES;
+    use crate::metadata::testing;
 
     fn cluster() -> Metadata {
         Metadata { cluster_id: "c".into(), next_collection_uid: 1, ..Metadata::default() }
@@ -123,23 +126,24 @@ mod tests {
             let name = longest("c", i, MAX_COLLECTION_NAME_BYTES);
             let request_id = longest("r", i, MAX_REQUEST_ID_BYTES);
             let vector_space = Some(VectorSpace { id: request_id.clone(), dimension: MAX_DIMENSION });
-            let vector = |n| omma_proto::v1::NewVector {
-                name: longest("v", n, MAX_COLLECTION_NAME_BYTES),
-                vector_space: vector_space.clone(),
-                ..Default::default()
+            let field = |n| {
+                let name = longest("v", n, MAX_COLLECTION_NAME_BYTES);
+                match n {
+                    ..MAX_VECTOR_FIELDS => Field { vector_space: vector_space.clone(), ..testing::supplied(&name) },
+                    _ => Field { source: name.clone(), name, kind: FieldKind::Number.into(), ..Field::default() },
+                }
             };
-            let create = CreateCollection {
-                name: name.clone(),
-                vectors: (0..MAX_VECTORS).map(vector).collect(),
+            let collection = Collection {
+                embedding_field: field(0).name,
                 create_time: Some(std::time::SystemTime::now().into()),
-                request_id: request_id.clone(),
                 quantization: 3,
                 without_thumbnails: true,
-                keep_places: true,
+                keep_gps: true,
                 picture_url: longest("u", i, MAX_PICTURE_URL_BYTES),
                 expiry_attribute: longest("e", i, MAX_ATTRIBUTE_NAME_BYTES),
+                ..testing::collection_of(&name, (0..MAX_FIELDS).map(field).collect())
             };
-            run(&mut m, u64::MAX, &request_id, Command::CreateCollection(create));
+            run(&mut m, u64::MAX, &request_id, testing::create(collection));
             let alias = longest("a", i, MAX_COLLECTION_NAME_BYTES);
             let set = SetAlias { name: alias, collection: name, previous_collection: String::new() };
             apply(&mut m, 1, MetadataCommand { command: Some(Command::SetAlias(set)), request: None });

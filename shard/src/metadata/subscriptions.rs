@@ -5,7 +5,7 @@ use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_proto::internal::v1::{CollectionEntry, DeleteSubscription, Metadata, MetadataRefusal, SubscriptionEntry};
 use prost::Message;
 
-use super::state::Changed;
+use super::effect::Changed;
 
 fn range(metadata: &Metadata, uid: u64) -> std::ops::Range<usize> {
     let until = |uid| metadata.subscriptions.partition_point(|entry| entry.collection_uid < uid);
@@ -36,9 +36,9 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     let (uid, known) = (new.collection_uid, of_collection(metadata, new.collection_uid));
     let at = metadata.collections.iter().position(|entry| has_uid(entry, uid) && !entry.deleting);
     let at = at.ok_or(MetadataRefusal::CollectionNotFound)?;
-    let mut vectors = metadata.collections[at].collection.iter().flat_map(|collection| &collection.vectors);
-    let vector = vectors.find(|vector| vector.id == new.vector_id).ok_or(MetadataRefusal::VectorNotFound)?;
-    let fits = vector
+    let mut fields = metadata.collections[at].collection.iter().flat_map(|collection| &collection.fields);
+    let field = fields.find(|field| field.id == new.field_id).ok_or(MetadataRefusal::FieldNotFound)?;
+    let fits = field
         .vector_space
         .as_ref()
         .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len());

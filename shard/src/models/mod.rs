@@ -1,7 +1,7 @@
 //! The cluster's models on this node. It loads those that the metadata list, and those that are about to be listed.
 //!
 //! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if the free memory allows
-//! it, and an `entry` holds the result. `projections` keeps the matrices of learned vectors among the same files.
+//! it, and an `entry` holds the result. `projections` keeps the weights of learned fields among the same files.
 
 mod entry;
 mod files;
@@ -13,6 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use entry::Entry;
+pub(crate) use files::ModelFiles;
+pub(crate) use loader::Loader;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::model_files::{self, Digest};
@@ -21,13 +24,10 @@ use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
 use omma_proto::internal::v1::{self as internal, Metadata, ModelTraits, PictureParts};
 use omma_proto::v1::{BoundingBox, Model, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
-
-use crate::metadata::vectors;
-use crate::runtime::blocking;
-use entry::Entry;
-pub(crate) use files::ModelFiles;
-pub(crate) use loader::Loader;
 use projections::Projections;
+
+use crate::metadata::fields;
+use crate::runtime::blocking;
 
 /// How often failed attempts and unused files are looked at.
 const TICK: Duration = Duration::from_millis(500);
@@ -195,7 +195,7 @@ impl Models {
                 self.has_started.store(true, Ordering::Relaxed);
             }
             let (files, mut listed) = (self.files(), digests(metadata.models.iter()));
-            listed.extend(vectors::projections(&metadata).filter_map(|one| Digest::try_from(&one.digest[..]).ok()));
+            listed.extend(fields::projections(&metadata).filter_map(|one| Digest::try_from(&one.digest[..]).ok()));
             blocking(move || files.sweep(&listed, &prepared, now)).await;
             let _ = tokio::time::timeout(TICK, changes.changed()).await;
         }

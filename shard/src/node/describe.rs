@@ -1,10 +1,12 @@
 //! How a node describes itself: to peers, coordinators and the cluster status.
 
 use omma_common::ids::METADATA_GROUP;
+use omma_common::schema::built_in::THUMBNAIL;
 use omma_proto::internal::v1::{
     self as internal, CollectionCount, DiscoverResponse, GetNodeStatusResponse, LeaderHint, ReplicaState,
 };
 use omma_proto::v1::{EncoderStatus, NodeStatus, ReplicaStatus, VectorSpace};
+use prost::Message;
 
 use super::Node;
 use crate::group::GroupState;
@@ -89,9 +91,9 @@ impl Node {
                 group_id,
                 collection_uid: stored.uid,
                 image_count: stored.image_count,
-                vector_counts: stored.vectors.iter().map(|(id, vector)| (*id, vector.image_count)).collect(),
+                field_counts: stored.totals.iter().map(|(id, totals)| (*id, totals.image_count)).collect(),
                 digest: stored.digest,
-                thumbnail_bytes: stored.thumbnail_bytes,
+                thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
                 memory_bytes: shard.state.collection_memory_bytes(stored.uid),
             }));
             replicas.push(self.replica_state(&shard.replica.status(), stats));
@@ -140,6 +142,5 @@ impl Node {
 
 /// The digest of the whole metadata.
 pub(super) fn digest_of(metadata: &internal::Metadata) -> Vec<u8> {
-    use prost::Message;
     blake3::hash(&metadata.encode_to_vec()).as_bytes()[..16].to_vec()
 }

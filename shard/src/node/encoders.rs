@@ -4,15 +4,15 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::NodeId;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::retry::Backoff;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{self as internal, EncodePictureRequest, PictureParts};
-use omma_proto::v1::{BoundingBox, NamedVector, NodeState};
+use omma_proto::internal::v1::{self as internal, EncodePictureRequest, EncodePictureResponse};
+use omma_proto::v1::NodeState;
 use parking_lot::Mutex;
 use tonic::Code;
 use tonic::transport::Channel;
@@ -23,17 +23,6 @@ use super::Node;
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a node is the last choice after it has failed.
 const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(5);
-
-/// Which parts of a picture have embeddings of their own in `vector`.
-pub(crate) fn parts(vector: &NamedVector) -> PictureParts {
-    if vector.regions { PictureParts::Regions } else { PictureParts::Views }
-}
-
-/// Asks for what `vector` stores of a picture whose sender has named these `boxes`.
-pub(crate) fn request_for(vector: &NamedVector, picture: Bytes, boxes: Vec<BoundingBox>) -> EncodePictureRequest {
-    let vector_space_id = vector.vector_space.clone().unwrap_or_default().id;
-    EncodePictureRequest { picture, vector_space_id, parts: parts(vector).into(), boxes, ..Default::default() }
-}
 
 /// What this node knows of the encoders of all nodes.
 #[derive(Default)]
@@ -79,7 +68,7 @@ impl Encoders {
 }
 
 impl Node {
-    /// The packed embedding of a picture, from the least busy node that can compute it. Tries others until `deadline`.
+    /// The embeddings of a picture, from the least busy node that can compute it. Tries others until `deadline`.
     ///
     /// # Errors
     /// At once if the picture is unusable.
@@ -87,7 +76,7 @@ impl Node {
         &self,
         request: EncodePictureRequest,
         deadline: Deadline,
-    ) -> Result<Bytes, ApiError> {
+    ) -> Result<Embeddings, ApiError> {
         let (mut backoff, mut failures) = (Backoff::in_cluster(), 0);
         loop {
             let metadata = self.metadata.current();
@@ -95,7 +84,11 @@ impl Node {
             let (node, in_flight) = self.encoders.choose(&metadata.nodes).ok_or_else(no_node)?;
             let error = match self.encode_at(node, request.clone(), deadline).await {
                 Err(error) if error.reason.code() != Code::InvalidArgument => error,
-                answer => return answer,
+                answer => {
+                    let embeddings = Embeddings::from_message(&answer?.embeddings.unwrap_or_default());
+                    return embeddings
+                        .map_err(|problem| ApiError::new(Reason::Internal, format!("an embedding {problem}")));
+                }
             };
             drop(in_flight);
             if error.reason != Reason::Overloaded {
@@ -127,17 +120,15 @@ impl Node {
         node: &internal::Node,
         request: EncodePictureRequest,
         deadline: Deadline,
-    ) -> Result<Bytes, ApiError> {
+    ) -> Result<EncodePictureResponse, ApiError> {
         if node.node_id == self.node_id {
-            return Ok(self.encode_picture(request, deadline).await?.embedding);
+            return self.encode_picture(request, deadline).await;
         }
         let failed = |reason: Option<Reason>, why: &str| {
             ApiError::new(reason.unwrap_or(Reason::ModelNotReady), format!("node {}: {why}", node.address))
         };
         let mut client = self.client_of(node).map_err(|why| failed(None, &why))?;
         let answer = deadline.run("encoding on another node", client.encode_picture(deadline.request(request))).await?;
-        answer
-            .map(|answer| answer.into_inner().embedding)
-            .map_err(|status| failed(reason_of(&status), status.message()))
+        answer.map(tonic::Response::into_inner).map_err(|status| failed(reason_of(&status), status.message()))
     }
 }

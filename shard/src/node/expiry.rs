@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
+use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, Metadata};
 use prost_types::Timestamp;
@@ -52,14 +53,14 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
     for _ in 0..MAX_COMMANDS {
         let (state, expiry) = (shard.state.clone(), expiry.clone());
         let find = move || match state.has_expired(uid, &expiry) {
-            true => state.matching(uid, &expiry.filter()),
+            true => state.matching(uid, &expiry.filter(), &SlotSet::default()),
             false => Ok(DeleteRecords::default()),
         };
         let found = blocking(find).await?;
         if found.ids.is_empty() {
             break;
         }
-        // An image that was replaced in the meantime has another key and is not deleted.
+        // An image that has changed in the meantime is not deleted.
         let (outcome, _) = shard.propose("", uid, Command::Delete(found), Deadline::after(PROPOSAL_TIMEOUT)).await?;
         deleted += u64::from(outcome.deleted_count);
     }

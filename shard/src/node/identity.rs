@@ -10,9 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::NodeError;
 
 /// Format of everything in a data folder.
-const FORMAT: u32 = 5;
-/// This format lacks only the embeddings in 16 bits. Such a folder gets the new number, so that older versions refuse it from then on.
-const PREVIOUS_FORMAT: u32 = 4;
+const FORMAT: u32 = 6;
 
 #[derive(Serialize, Deserialize)]
 struct Stored {
@@ -60,13 +58,11 @@ fn parse(data_dir: &Path, bytes: &[u8]) -> Result<NodeId, NodeError> {
     let folder = data_dir.display();
     let problem = match serde_json::from_slice(bytes) {
         Ok(Stored { format: FORMAT, node_id }) if node_id != 0 => return Ok(node_id),
-        Ok(Stored { format: PREVIOUS_FORMAT, node_id }) if node_id != 0 => return write(data_dir, node_id),
         Ok(Stored { format: FORMAT, .. }) => "it has no node id".to_owned(),
         Ok(Stored { format, .. }) => {
             return Err(NodeError::DataFolder(format!(
-                "the data in {folder} have format {format}, and this version has format {FORMAT}: back them up with the \
-                 version that wrote them (omma backup --all), then start this one with an empty folder and restore them \
-                 (omma restore)"
+                "the data in {folder} have format {format}, and this version reads only format {FORMAT}: go on with the \
+                 version that wrote them, or start this one with an empty folder and put the pictures again (omma index)"
             )));
         }
         Err(error) => error.to_string(),
@@ -109,20 +105,16 @@ mod tests {
     }
 
     #[test]
-    fn data_of_another_version_are_left_alone() {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("node.json"), r#"{"format": 2, "node_id": 7}"#).unwrap();
-        let error = Identity::open(dir.path()).unwrap_err().to_string();
-        assert!(error.contains("have format 2") && error.contains("omma backup"), "{error}");
-    }
-
-    #[test]
-    fn a_folder_of_the_previous_format_is_taken_over() {
+    fn data_of_another_version_are_refused_and_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("node.json");
-        std::fs::write(&file, r#"{"format": 4, "node_id": 7}"#).unwrap();
-        assert_eq!(Identity::open(dir.path()).unwrap().node_id, 7);
-        assert_eq!(std::fs::read_to_string(file).unwrap(), r#"{"format":5,"node_id":7}"#);
+        for format in [2, FORMAT - 1, FORMAT + 1] {
+            let written = format!(r#"{{"format": {format}, "node_id": 7}}"#);
+            std::fs::write(&file, &written).unwrap();
+            let error = Identity::open(dir.path()).unwrap_err().to_string();
+            assert!(error.contains(&format!("have format {format}")) && error.contains("an empty folder"), "{error}");
+            assert_eq!(std::fs::read_to_string(&file).unwrap(), written);
+        }
     }
 
     #[test]

@@ -1,19 +1,20 @@
 //! One shard node: its parts, and how it finds and follows its cluster.
 
+mod admission;
 mod bootstrap;
 mod cleanup;
 mod compare;
 mod describe;
-pub(crate) mod duplicates;
-pub(crate) mod encoders;
+pub(crate) mod encode;
+mod encoders;
 mod expiry;
 mod identity;
-mod jobs;
 mod local_replicas;
 mod observe;
 pub(crate) mod peers;
 mod placement;
 mod probes;
+pub(crate) mod propose;
 mod recall;
 mod reconcile;
 mod rejoin;
@@ -21,30 +22,30 @@ pub(crate) mod remote;
 mod repair;
 mod replica_safety;
 mod retry_window;
+mod schemas;
 mod slots;
 mod stores;
 mod subscriptions;
-mod vectors;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use compare::Comparisons;
+use encoders::Encoders;
 use futures::future::join_all;
+use identity::Identity;
+use local_replicas::LocalReplicas;
 use omma_common::error::ApiError;
 use omma_common::fair::{FairQuota, FairSemaphore};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::tls::{Dialer, SecurityError};
+use omma_encoder::{Comparer, Encoder};
 use parking_lot::{Mutex, RwLock};
-use tower::BoxError;
-
-use compare::Comparisons;
-use encoders::Encoders;
-use identity::Identity;
-use local_replicas::LocalReplicas;
 use recall::RecallSampler;
 use stores::Stores;
+use tower::BoxError;
 
 use crate::config::ShardConfig;
 use crate::group::state_machine::StateError;
@@ -55,7 +56,6 @@ use crate::models::{Loader, ModelFiles, Models};
 pub(crate) use crate::runtime::blocking;
 use crate::runtime::cores;
 use crate::store::{Store, StoreError};
-use omma_encoder::{Comparer, Encoder};
 
 /// Why a node cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -157,7 +157,7 @@ pub(crate) struct Node {
     encoders: Encoders,
     /// Compare thumbnails: for requests, and for jobs.
     pub(crate) comparer: Comparer,
-    job_comparer: Comparer,
+    pub(crate) job_comparer: Comparer,
     comparisons: Mutex<Comparisons>,
     /// Whether each node last reported a nearly full disk.
     disk_nearly_full: Mutex<BTreeMap<NodeId, bool>>,
@@ -243,23 +243,26 @@ impl Node {
         std::iter::once(self.metadata_replica.clone()).chain(shards).collect()
     }
 
-    /// Finds or forms the cluster, then does the node's background work. Never returns.
-    pub(crate) async fn run_in_background(self: Arc<Self>) {
-        bootstrap::find_cluster(&self).await;
+    /// Finds or forms the cluster.
+    pub(crate) async fn find_cluster(&self) {
+        bootstrap::find_cluster(self).await;
+    }
+
+    /// Does the node's background work, but for jobs. Never returns.
+    pub(crate) async fn follow_cluster(&self) {
         tokio::join!(
-            bootstrap::keep_registered(&self),
-            reconcile::follow(&self),
+            bootstrap::keep_registered(self),
+            reconcile::follow(self),
             self.models.follow(),
             self.models.projections.follow(),
-            cleanup::finish_deletions(&self),
-            expiry::delete_expired(&self),
-            retry_window::forget_old_outcomes(&self),
-            compare::compare_replicas(&self),
-            placement::drive(&self),
-            slots::drive(&self),
-            jobs::drive(&self),
-            vectors::remove_dropped(&self),
-            subscriptions::forget_old_events(&self),
+            cleanup::finish_deletions(self),
+            expiry::delete_expired(self),
+            retry_window::forget_old_outcomes(self),
+            compare::compare_replicas(self),
+            placement::drive(self),
+            slots::drive(self),
+            schemas::remove_dropped(self),
+            subscriptions::forget_old_events(self),
         );
     }
 

@@ -32,12 +32,14 @@ impl RecallSampler {
     }
 
     /// Measures the recall of a query in the background, if it is one of the share and no other is being measured.
-    pub(crate) fn offer(&self, state: &ImageState, answered: impl FnOnce() -> AnsweredQuery) {
+    /// `answered` returns `None` if it cannot be measured.
+    pub(crate) fn offer(&self, state: &ImageState, answered: impl FnOnce() -> Option<AnsweredQuery>) {
         if rand::random::<f64>() >= self.share {
             return;
         }
         let Ok(running) = self.running.clone().try_lock_owned() else { return };
-        let (state, answered, stopped) = (state.clone(), answered(), self.stopped.clone());
+        let Some(answered) = answered() else { return };
+        let (state, stopped) = (state.clone(), self.stopped.clone());
         tokio::task::spawn_blocking(move || {
             measure(state, &answered, &stopped);
             // Only now: whoever waits for the lock closes the state.

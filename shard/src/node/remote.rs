@@ -1,4 +1,4 @@
-//! Reads and marks the images of a collection in all shard groups, by calls to their leaders. A call that fails is not
+//! Reads the images of a collection in all shard groups and changes their duplicates, by calls to their leaders. A call that fails is not
 //! repeated here: a job takes its step again, and a coordinator sends its request again.
 
 use std::collections::BTreeMap;
@@ -8,16 +8,21 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
+use omma_common::duplicates::stand_ins::Vacancies;
 use omma_common::error::{ApiError, Reason, reason_of};
+use omma_common::ids::FieldId;
+use omma_common::plan;
+use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::slot::slot_of;
-use omma_common::topk::rank;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::*;
-use omma_proto::v1::Image;
+use omma_proto::internal::v1::{
+    ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetStandInsRequest, Group, GroupHit, GroupImage,
+    GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
+};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use super::Node;
+use super::{Node, blocking};
 
 /// Most images of one call that returns thumbnails. One from a backup may have a megabyte.
 const THUMBNAILS_PER_CALL: usize = 24;
@@ -39,39 +44,40 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    pub(super) fn client(self) -> u64 {
+    pub(crate) fn client(self) -> u64 {
         if let Self::Request { client } = self { client } else { JOBS }
     }
 }
 
 /// A collection, by one cluster map.
-pub(super) struct RemoteCollection<'a> {
-    pub(super) node: &'a Node,
-    pub(super) metadata: Arc<Metadata>,
+pub(crate) struct RemoteCollection<'a> {
+    pub(crate) node: &'a Node,
+    pub(crate) metadata: Arc<Metadata>,
     /// Without what depends on the shard group.
-    pub(super) header: GroupRequestHeader,
-    pub(super) purpose: Purpose,
-    pub(super) deadline: Deadline,
+    pub(crate) header: GroupRequestHeader,
+    pub(crate) purpose: Purpose,
+    pub(crate) deadline: Deadline,
 }
 
-impl RemoteCollection<'_> {
+impl<'a> RemoteCollection<'a> {
+    /// By the cluster map that this node has now.
+    pub(crate) fn new(node: &'a Node, header: GroupRequestHeader, purpose: Purpose, deadline: Deadline) -> Self {
+        Self { node, metadata: node.metadata.current(), header, purpose, deadline }
+    }
+
     /// The shard groups that have images.
-    pub(super) fn groups(&self) -> Vec<&Group> {
+    pub(crate) fn groups(&self) -> Vec<&Group> {
         self.metadata.groups.iter().filter(|group| !group.slots.is_empty()).collect()
     }
 
-    /// The `k` nearest images of each embedding of a vector, the best first. Hidden ones are among them.
-    pub(super) async fn search(
+    /// The `k` nearest images of each embedding of a field, the best first. Hidden ones are among them.
+    pub(crate) async fn search(
         &self,
-        vector_id: u32,
+        field_id: u32,
         embeddings: &[Bytes],
         k: usize,
     ) -> Result<Vec<Vec<GroupHit>>, ApiError> {
-        let query = |embedding: &Bytes| {
-            let vectors =
-                vec![VectorQuery { vector_id, embedding: embedding.clone(), weight: 1.0, ..Default::default() }];
-            GroupQuery { vectors, k: k as u32, include_hidden: true, ..GroupQuery::default() }
-        };
+        let query = |embedding: &Bytes| plan::single(plan::knn(field_id, embedding.clone()), k);
         let mut found = Vec::new();
         for embeddings in embeddings.chunks(QUERIES_PER_CALL) {
             let calls = self.groups().into_iter().map(|group| {
@@ -83,42 +89,52 @@ impl RemoteCollection<'_> {
                 self.call_all(calls.collect(), |mut to, request| async move { to.search_group(request).await });
             let mut answers: Vec<_> = answers.await?.into_iter().map(|answer| answer.hits.into_iter()).collect();
             for _ in embeddings {
-                let mut hits: Vec<_> = answers.iter_mut().filter_map(Iterator::next).flat_map(|of| of.hits).collect();
-                hits.sort_by(|a, b| rank(a.score, &a.id, b.score, &b.id));
-                hits.truncate(k);
-                found.push(hits);
+                found.push(plan::merge(
+                    answers.iter_mut().filter_map(Iterator::next).flat_map(|of| of.hits).collect(),
+                    k,
+                ));
             }
         }
         Ok(found)
     }
 
-    /// Those of the images that exist, in any order.
-    pub(super) async fn get(&self, mut wanted: GetImagesRequest) -> Result<Vec<Image>, ApiError> {
-        let most = if wanted.include_thumbnail { THUMBNAILS_PER_CALL } else { IMAGES_PER_CALL };
-        let calls =
-            self.split(std::mem::take(&mut wanted.ids), String::as_str, most)?.into_iter().map(|(group, ids)| {
-                let (header, client) = (self.header_for(group), self.purpose.client());
-                (group, GetImagesRequest { header, ids, client, ..wanted.clone() })
-            });
+    /// Those of the images that exist, in any order, with their values of some fields.
+    pub(crate) async fn get(&self, ids: Vec<String>, field_ids: &[FieldId]) -> Result<Vec<GroupImage>, ApiError> {
+        let most = if field_ids.contains(&THUMBNAIL) { THUMBNAILS_PER_CALL } else { IMAGES_PER_CALL };
+        let calls = self.split(ids, String::as_str, most)?.into_iter().map(|(group, ids)| {
+            let (header, client) = (self.header_for(group), self.purpose.client());
+            (group, GetImagesRequest { header, ids, client, field_ids: field_ids.to_vec(), ..Default::default() })
+        });
         let answers = self.call_all(calls.collect(), |mut to, request| async move { to.get_images(request).await });
         Ok(answers.await?.into_iter().flat_map(|answer| answer.images).collect())
     }
 
     /// A page of the images of one shard group.
-    pub(super) async fn list(&self, group: &Group, wanted: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
+    pub(crate) async fn list(&self, group: &Group, wanted: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
         let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
         let request = ListGroupRequest { header, slots, client, ..wanted };
         self.call(group, request, |mut to, request| async move { to.list_group(request).await }).await
     }
 
-    /// Stores records that change marks.
-    pub(super) async fn mark(&self, records: Vec<PutRecord>) -> Result<(), ApiError> {
-        let calls = self.split(records, |record| &record.id, IMAGES_PER_CALL)?.into_iter().map(|(group, records)| {
-            (group, ImportRecordsRequest { header: self.header_for(group), records, request_id: String::new() })
+    /// Changes what is known of duplicates.
+    pub(crate) async fn change_duplicates(&self, changes: Vec<DuplicateChange>) -> Result<(), ApiError> {
+        let calls = self.split(changes, |change| &change.id, IMAGES_PER_CALL)?.into_iter().map(|(group, changes)| {
+            (group, ChangeDuplicatesRequest { header: self.header_for(group), changes, request_id: String::new() })
         });
-        self.call_all(calls.collect(), |mut to, request| async move { to.import_records(request).await })
+        self.call_all(calls.collect(), |mut to, request| async move { to.change_duplicates(request).await })
             .await
             .map(drop)
+    }
+
+    /// The pictures that hidden images refer to in vain.
+    pub(crate) async fn vacancies(&self) -> Result<Vacancies, ApiError> {
+        let calls = self.groups().into_iter().map(|group| {
+            let (header, slots, client) = (self.header_for(group), group.slots.clone(), self.purpose.client());
+            (group, GetStandInsRequest { header, slots, client, ..Default::default() })
+        });
+        let answers =
+            self.call_all(calls.collect(), |mut to, request| async move { to.get_stand_ins(request).await }).await?;
+        Ok(blocking(move || Vacancies::of(answers.iter())).await)
     }
 
     fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {

@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::deadline::Deadline;
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_common::limits::SUBSCRIPTIONS_FEATURE_LEVEL;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::{
@@ -197,7 +196,7 @@ impl SlotMover {
     /// Copies some events of a source that has no slots any more, and so may be retired. Returns `false` if none are left.
     async fn hand_over_events(&mut self, node: &Node, metadata: &Metadata) -> Result<bool, String> {
         let has_slots = metadata.groups.iter().any(|g| g.group_id == self.source.group && !g.slots.is_empty());
-        if has_slots || metadata.feature_level < SUBSCRIPTIONS_FEATURE_LEVEL {
+        if has_slots {
             return Ok(false);
         }
         let (collection_uid, after) = self.last_event;

@@ -8,19 +8,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
-use omma_common::ids::VectorId;
-use omma_common::regions::regions_of;
+use omma_common::plan::fusion;
+use omma_common::schema::image::timestamp;
+use omma_common::schema::succession::{Predecessor, successor};
+use omma_common::schema::values::{self, Values};
+use omma_common::schema::{FieldView, Schema, stored};
 use omma_common::vector::from_bytes;
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{Metadata, PutRecord, SubscriptionEntry, SubscriptionMatch};
-use omma_proto::v1::NamedVector;
+use omma_proto::internal::v1::{
+    GroupRequestHeader, Metadata, PutRecords, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch,
+};
 use parking_lot::Mutex;
 
+use super::propose::now_micros;
 use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
-use crate::images::{best_part, discounted, now_micros};
+use crate::group::state_machine::StateError;
+use crate::images::{Expiry, ImageState, best_part};
 use crate::metadata::subscriptions::{last_id, of_collection};
 
 const TICK: Duration = Duration::from_secs(5);
@@ -45,29 +52,47 @@ impl Watchlist {
         self.entries.is_empty()
     }
 
-    /// Gives the records their matches. `vectors` are those of their collection. Blocks on computation.
-    pub(crate) fn compare(&self, records: &mut [PutRecord], vectors: &[NamedVector]) {
-        let regions: BTreeMap<VectorId, VectorId> =
-            vectors.iter().filter_map(|vector| Some((vector.id, regions_of(vector, vectors)?.id))).collect();
-        let numbers = |(id, bytes): (&VectorId, &bytes::Bytes)| (*id, from_bytes(bytes).unwrap_or_default());
-        for record in records.iter_mut().filter(|record| !record.amends) {
-            let embeddings: BTreeMap<VectorId, Vec<f32>> = record.embeddings.iter().map(numbers).collect();
-            for (entry, query) in &self.entries {
-                let Some(wanted) = &entry.subscription else { continue };
-                let best = |vector| best_part(query, embeddings.get(vector)?);
-                // As in a search, words are only compared with whole pictures.
-                let region = regions.get(&entry.vector_id).filter(|_| wanted.text.is_empty()).and_then(best);
-                let region = region.map(|(cosine, place)| (discounted(cosine, entry.missing_score), place));
-                let best =
-                    best(&entry.vector_id).into_iter().chain(region).reduce(|a, b| if b.0 > a.0 { b } else { a });
-                if let Some((score, r#box)) = best
-                    && score >= wanted.min_score
-                    && entry.filter.as_ref().is_none_or(|filter| matches(filter, &record.attributes))
-                {
-                    record.matches.push(SubscriptionMatch { subscription_id: entry.id, score, r#box });
-                }
-            }
+    /// Gives the records of a put their matches. What counts is the image that each one will make, with all that it inherits.
+    /// Blocks.
+    pub(crate) fn compare(
+        &self,
+        state: &ImageState,
+        header: &GroupRequestHeader,
+        put: &mut PutRecords,
+    ) -> Result<(), StateError> {
+        let (snapshot, schema) = (state.snapshot_of(header.collection_uid)?, stored::of(header));
+        let expiry = Expiry { attribute: put.expiry_attribute.clone(), until: timestamp(put.put_micros) };
+        for record in &mut put.records {
+            let old = snapshot.document(&record.id, schema.fields.keys().copied())?;
+            let version = |field| old.as_ref().and_then(|old| old.versions.get(field)).copied().unwrap_or(0);
+            let inherited = schema.fields.keys().filter(|field| !record.values.contains_key(field));
+            record.expected_versions = inherited.map(|field| (*field, version(field))).collect();
+            let live = old.as_ref().filter(|old| !expiry.includes(&old.values));
+            let next =
+                successor(&schema, live.map(|old| Predecessor { record: &old.record, values: &old.values }), record);
+            record.matches = next.map(|next| self.matches(header.into(), &schema, &next.values)).unwrap_or_default();
         }
+        Ok(())
+    }
+
+    /// The subscriptions that an image with these values matches.
+    fn matches(&self, schema: Schema, stored: &StoredSchema, values: &Values) -> Vec<SubscriptionMatch> {
+        let decoded = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
+        let embeddings: BTreeMap<_, _> =
+            schema.added().filter(|field| field.has_embeddings()).filter_map(decoded).collect();
+        let attributes = values::filterable(stored, values);
+        let of = |(entry, query): &(SubscriptionEntry, Vec<f32>)| {
+            let (wanted, field) = (entry.subscription.as_ref()?, schema.get(entry.field_id)?);
+            // As in a search, words are only compared with whole pictures.
+            let fields = [Some(field), field.regions_field().filter(|_| wanted.text.is_empty())];
+            let scores = fields.map(|field| best_part(query, embeddings.get(&field?.id)?));
+            let signal =
+                Signal { weight: 1.0, baseline: entry.baseline, inputs: vec![fusion::whole(0), fusion::of_regions(1)] };
+            let best = fusion::of_signal(&signal, &scores).filter(|best| best.value >= wanted.min_score)?;
+            let is_wanted = entry.filter.as_ref().is_none_or(|filter| matches(filter, &attributes));
+            is_wanted.then_some(SubscriptionMatch { subscription_id: entry.id, score: best.value, r#box: best.place })
+        };
+        self.entries.iter().filter_map(of).collect()
     }
 }
 

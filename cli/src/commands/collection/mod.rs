@@ -1,27 +1,27 @@
 //! `omma collection …`: creates, shows, changes and deletes collections.
 
+mod fields;
 mod regions;
 pub(super) mod show;
-mod vectors;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use omma_client::proto::{NewVector, Quantization, VectorSpace};
+use omma_client::proto::{Field, Quantization, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
+use regions::Regions;
 use serde_json::json;
+use show::{describe, expired, table};
 
 use super::Context;
 use crate::exit::CliError;
 use crate::handover;
-use regions::Regions;
-use show::{describe, expired, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CollectionCommand {
     /// Create a collection
     Create(CreateArgs),
-    /// Show one collection with its models, and count its images
+    /// Show one collection with its fields, and count its images
     #[command(visible_alias = "show")]
     Get {
         /// Name of the collection.
@@ -40,12 +40,15 @@ pub(crate) enum CollectionCommand {
     ///
     /// The command fetches the model if it must, and hands it to the cluster. A job computes its embeddings from the
     /// thumbnails. Once the model has seen every image, it is the default. Ctrl-C leaves the job running.
-    AddModel(vectors::AddModelArgs),
-    /// Add a vector whose embeddings you compute yourself
-    AddVector(vectors::AddVectorArgs),
-    /// Drop a model or another vector from a collection, and delete its embeddings
-    #[command(visible_alias = "drop-vector")]
-    DropModel(vectors::DropArgs),
+    AddModel(fields::AddModelArgs),
+    /// Add a field: one that Omma computes, or one for embeddings that you compute yourself
+    ///
+    /// Omma computes a field for each new picture, and a job fills it in for the stored ones. Filters know a number by its
+    /// field's name.
+    AddField(fields::AddFieldArgs),
+    /// Drop a model or another field from a collection, and delete its values
+    #[command(visible_alias = "drop-field")]
+    DropModel(fields::DropArgs),
     /// Delete a collection and every image in it
     Delete {
         /// Name of the collection.
@@ -77,7 +80,7 @@ pub(crate) struct CreateArgs {
     without_thumbnails: bool,
     /// Keep where pictures were taken, for filters such as "place within 5 km of (48.14, 11.58)".
     #[arg(long)]
-    keep_places: bool,
+    keep_gps: bool,
     #[arg(long, value_name = "WHEN", default_value = "off", help = regions::HELP, conflicts_with = "vector_space")]
     regions: Regions,
     /// URL of the original pictures, with {id} for an image's id: https://example.org/photos/{id}.
@@ -104,9 +107,9 @@ pub(crate) struct Changes {
     picture_url: Option<String>,
     /// Keep where pictures were taken, from now on and for good. `omma index --reencode` adds it to stored images.
     #[arg(long)]
-    keep_places: bool,
-    /// The model or vector that searches use unless they name others. If it is still filling, they miss images.
-    #[arg(long, visible_alias = "default-vector", value_name = "NAME")]
+    keep_gps: bool,
+    /// The model or field that searches use unless they name others. If it is still filling, they miss images.
+    #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
     #[arg(long, value_name = "WHEN", help = regions::HELP)]
     regions: Option<Regions>,
@@ -152,8 +155,8 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let changes = CollectionChanges {
                 expiry_attribute: changes.expiry_attribute.or(changes.no_expiry.then(String::new)),
                 picture_url: changes.picture_url,
-                keep_places: changes.keep_places,
-                default_vector: changes.default_model,
+                keep_gps: changes.keep_gps,
+                default_field: changes.default_model,
             };
             let changed = omma.update_collection(&name, changes).await?;
             match regions {
@@ -161,9 +164,9 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 None => context.output.result(|| json!(changed), || describe(&changed, 0)),
             }
         }
-        CollectionCommand::AddModel(args) => vectors::add_model(context, &omma, args).await,
-        CollectionCommand::AddVector(args) => vectors::add_vector(context, &omma, args).await,
-        CollectionCommand::DropModel(args) => vectors::drop(context, &omma, args).await,
+        CollectionCommand::AddModel(args) => fields::add_model(context, &omma, args).await,
+        CollectionCommand::AddField(args) => fields::add_field(context, &omma, args).await,
+        CollectionCommand::DropModel(args) => fields::drop(context, &omma, args).await,
         CollectionCommand::Delete { name } => {
             omma.delete_collection(&name).await?;
             let text = || format!("Deleted the collection {name} and every image in it.");
@@ -181,22 +184,19 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
             return Err(CliError::Failed(format!("{name} exists: `omma collection add-model` adds a model to it")));
         }
     }
-    let mut vectors = Vec::new();
+    let mut fields = Vec::new();
     for named in &args.models {
-        vectors.push(NewVector { model: handover::model(omma, named, None).await?.name, ..NewVector::default() });
+        fields.push(Field { model: handover::model(omma, named, None).await?.name, ..Field::default() });
     }
     if args.regions != Regions::Off {
-        if vectors.is_empty() {
-            vectors.push(NewVector { model: omma.list_models().await?.default_model, ..NewVector::default() });
-        }
-        vectors.push(args.regions.vector());
+        fields.push(args.regions.field());
     }
     let options = CollectionOptions {
         vector_space: args.vector_space.zip(args.dimension).map(|(id, dimension)| VectorSpace { id, dimension }),
-        vectors,
+        fields,
         quantization: args.quantization.unwrap_or_default(),
         without_thumbnails: args.without_thumbnails,
-        keep_places: args.keep_places,
+        keep_gps: args.keep_gps,
         picture_url: args.picture_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
     };

@@ -2,12 +2,12 @@
 
 use clap::ValueEnum;
 use omma_client::Omma;
-use omma_client::proto::{Collection, NewVector};
-use omma_common::regions::regions_of;
+use omma_client::proto::{Collection, Field};
+use omma_common::schema::{Schema, source};
 use serde_json::json;
 
+use super::fields::fill;
 use super::show::describe;
-use super::vectors::fill;
 use crate::commands::Context;
 use crate::exit::CliError;
 
@@ -25,9 +25,9 @@ pub(super) enum Regions {
 }
 
 impl Regions {
-    /// The named vector that has them.
-    pub(super) fn vector(self) -> NewVector {
-        NewVector { regions: true, background: self == Self::Background, ..NewVector::default() }
+    /// The field that has them.
+    pub(super) fn field(self) -> Field {
+        Field { source: source::REGIONS.to_owned(), background: self == Self::Background, ..Field::default() }
     }
 }
 
@@ -39,16 +39,15 @@ pub(super) async fn set(
     no_wait: bool,
 ) -> Result<(), CliError> {
     if to == Regions::Off {
-        for vector in collection.vectors.clone().iter().filter(|vector| vector.regions) {
-            collection = omma.drop_vector(&collection.name, &vector.name).await?;
+        for field in Schema::from(&collection.clone()).added().filter(|field| field.is_regions()) {
+            collection = omma.drop_field(&collection.name, &field.name).await?;
         }
         return context.output.result(|| json!(collection), || describe(&collection, 0));
     }
-    let default = collection.vectors.iter().find(|vector| vector.name == collection.default_vector);
-    let there = default.and_then(|default| regions_of(default, &collection.vectors));
-    if there.is_some_and(|there| there.background != to.vector().background) {
+    let there = Schema::from(&collection).default_field().and_then(|default| default.base().regions_field());
+    if there.is_some_and(|there| there.background != to.field().background) {
         let name = &collection.name;
         return Err(CliError::Failed(format!("{name} has regions with the other setting: turn them off first")));
     }
-    fill(context, omma, &collection.name, to.vector(), no_wait).await
+    fill(context, omma, &collection.name, to.field(), no_wait).await
 }

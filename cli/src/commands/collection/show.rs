@@ -1,8 +1,9 @@
-//! Describes collections and their vectors.
+//! Describes collections and their fields.
 
 use indicatif::DecimalBytes;
 use omma_client::Omma;
-use omma_client::proto::{Collection, NamedVector};
+use omma_client::proto::Collection;
+use omma_common::schema::{FieldView, Schema};
 
 use crate::exit::CliError;
 use crate::json;
@@ -20,37 +21,38 @@ pub(super) fn describe(collection: &Collection, expired: u64) -> String {
         images.unwrap_or_default(),
         rows(std::slice::from_ref(collection), false),
         expiry(collection, expired),
-        if collection.keep_places { "\nIt keeps where pictures were taken." } else { "" }
+        if collection.keep_gps { "\nIt keeps where pictures were taken." } else { "" }
     )
 }
 
-/// A row for each vector of each collection.
+/// A row for each field of each collection.
 pub(in crate::commands) fn table(collections: &[Collection]) -> String {
     rows(collections, true)
 }
 
 fn rows(collections: &[Collection], is_named: bool) -> String {
     let is_counted = collections.iter().any(|collection| collection.image_count.is_some());
-    let columns = ["collection", "vector", "model", "state", ">dimension", "vector space", ">images", ">memory"];
+    let columns = ["collection", "field", "model", "state", ">dimension", "vector space", ">images", ">memory"];
     let shown = usize::from(!is_named)..columns.len() - 2 * usize::from(!is_counted);
     let mut table = Table::new(&columns[shown.clone()]);
     for collection in collections {
         // Only the first row of a collection names it, and has the memory of all.
         let (mut name, mut memory) = (collection.name.clone(), collection.memory_bytes);
-        for vector in &collection.vectors {
-            let space = vector.vector_space.clone().unwrap_or_default();
+        for field in Schema::from(collection).added() {
+            let space = field.vector_space.clone().unwrap_or_default();
             let cells = [
                 std::mem::take(&mut name),
-                vector.name.clone(),
-                match &vector.projection {
-                    Some(projection) => format!("(learned from {})", projection.source),
-                    None if vector.model.is_empty() => "(supplied)".into(),
-                    None => vector.model.clone(),
+                field.name.clone(),
+                match field.computed_from() {
+                    Some(input) => format!("(learned from {})", input.name),
+                    None if field.has_model() => field.model.clone(),
+                    None if field.is_computed() => format!("({})", field.source),
+                    None => "(supplied)".into(),
                 },
-                state(vector, collection),
-                space.dimension.to_string(),
+                state(field, collection),
+                if field.has_embeddings() { space.dimension.to_string() } else { String::new() },
                 space.id,
-                vector.image_count.map(thousands).unwrap_or_default(),
+                field.image_count.map(thousands).unwrap_or_default(),
                 memory.take().map(|bytes| DecimalBytes(bytes).to_string()).unwrap_or_default(),
             ];
             table.row(cells[shown.clone()].to_vec());
@@ -60,11 +62,11 @@ fn rows(collections: &[Collection], is_named: bool) -> String {
 }
 
 /// "ready, default"
-fn state(vector: &NamedVector, collection: &Collection) -> String {
-    let background = if vector.background { ", background" } else { "" };
-    let default = if vector.name == collection.default_vector { ", default" } else { "" };
-    let regions = if vector.regions { ", regions" } else { "" };
-    format!("{}{regions}{background}{default}", json::name(vector.state()))
+fn state(field: FieldView, collection: &Collection) -> String {
+    let background = if field.background { ", background" } else { "" };
+    let default = if field.name == collection.default_field { ", default" } else { "" };
+    let regions = if field.is_regions() { ", regions" } else { "" };
+    format!("{}{regions}{background}{default}", json::name(field.state()))
 }
 
 /// Number of images that have expired, but are still counted because they are not deleted yet.

@@ -1,8 +1,8 @@
 //! Lists the copies of one picture, and those of a collection's images in another collection.
 
 use omma_client::Omma;
-use omma_client::proto::weighted_target::Target as Part;
-use omma_client::proto::{CopiesOfImage, FoundCopy};
+use omma_client::proto::term::Target as Part;
+use omma_client::proto::{Duplicate, DuplicatesOfImage};
 use omma_common::duplicates::relation::is_copy;
 use serde_json::json;
 
@@ -16,25 +16,25 @@ use crate::table::Table;
 use crate::text::{count, thousands};
 
 /// `omma search --copies`. `parts`: the query's targets, with their weights.
-pub(in crate::commands) async fn search_copies(
+pub(in crate::commands) async fn search_duplicates(
     context: &Context,
     collection: &str,
     parts: Vec<(Part, f32)>,
 ) -> Result<(), CliError> {
     let copies = match &parts[..] {
         [(Part::Picture(picture), 1.0)] => {
-            context.connect().await?.copies_of_picture(collection, picture.clone()).await?
+            context.connect().await?.duplicates_of_picture(collection, picture.clone()).await?
         }
-        [(Part::ImageId(id), 1.0)] => context.connect().await?.copies_of_image(collection, id).await?,
+        [(Part::ImageId(id), 1.0)] => context.connect().await?.duplicates_of_image(collection, id).await?,
         _ => return Err(CliError::Usage("--copies takes one picture, or one --id".into())),
     };
     let mut table = Table::new(&["id", ">score", "to the query"]);
     copies.iter().for_each(|copy| table.row([copy.id.clone(), format!("{:.4}", copy.score), described(copy)]));
     let for_people = || if copies.is_empty() { format!("{collection} has no copy of it.") } else { table.render() };
-    context.output.result(|| json!({ "copies": copies }), for_people)
+    context.output.result(|| json!({ "duplicates": copies }), for_people)
 }
 
-fn described(copy: &FoundCopy) -> String {
+fn described(copy: &Duplicate) -> String {
     copy.relation.as_ref().map(describe).unwrap_or_default()
 }
 
@@ -42,16 +42,17 @@ fn described(copy: &FoundCopy) -> String {
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, reference: &str) -> Result<(), CliError> {
     let collection = &args.within.collection;
     let bar = progress::bar(omma.get_collection(collection).await?.image_count(), "Looking");
-    let is_wanted = |copy: &FoundCopy| {
+    let is_wanted = |copy: &Duplicate| {
         copy.relation
             .as_ref()
             .is_some_and(|r| if args.kind.is_some() { r.kind() == copy_kind(args.kind) } else { is_copy(r.kind()) })
     };
-    let (mut images, mut token, mut checked, mut skipped) = (Vec::<CopiesOfImage>::new(), Some(String::new()), 0, 0);
+    let (mut images, mut token, mut checked, mut skipped) =
+        (Vec::<DuplicatesOfImage>::new(), Some(String::new()), 0, 0);
     while let Some(next) = token {
-        let mut page = omma.list_copies(collection, reference, next).await?;
-        page.images.iter_mut().for_each(|image| image.copies.retain(is_wanted));
-        images.extend(page.images.into_iter().filter(|image| !image.copies.is_empty()));
+        let mut page = omma.compare_collections(collection, reference, next).await?;
+        page.images.iter_mut().for_each(|image| image.duplicates.retain(is_wanted));
+        images.extend(page.images.into_iter().filter(|image| !image.duplicates.is_empty()));
         (checked, skipped) = (checked + u64::from(page.checked_count), skipped + u64::from(page.skipped_count));
         bar.set_position(checked);
         token = Some(page.next_page_token).filter(|token| !token.is_empty());
@@ -65,9 +66,9 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     }
     let (found, limit) = (images.len(), args.limit(context));
     images.truncate(limit);
-    let pairs = || images.iter().flat_map(|image| image.copies.iter().map(|copy| (image.id.clone(), copy)));
+    let pairs = || images.iter().flat_map(|image| image.duplicates.iter().map(|copy| (image.id.clone(), copy)));
     if args.csv {
-        let row = |(id, copy): (String, &FoundCopy)| {
+        let row = |(id, copy): (String, &Duplicate)| {
             let [kind, is_whole, part, differences] = cells(copy.relation.as_ref());
             [id, copy.id.clone(), kind, is_whole, part, differences]
         };

@@ -3,8 +3,8 @@
 use clap::Args;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds};
 use omma_client::{ListOptions, Omma, filter};
-use omma_common::duplicates::marks::HIDDEN;
 use omma_common::duplicates::relation::is_copy;
+use omma_common::duplicates::state::STAND_IN;
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
@@ -72,9 +72,9 @@ pub(super) async fn reset(context: &Context, omma: &Omma, Ids { ids, within }: I
 pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, hides: bool) -> Result<(), CliError> {
     let Chosen { mut ids, kind, all, within } = chosen;
     if all && !hides {
-        // Also those whose centre is gone, which are in no listed group.
+        // Also those that are shown only because their stand-in is gone, and those of no listed group.
         let hidden =
-            ListOptions { filter: Some(filter::exists(HIDDEN)), page_size: MAX_IDS as u32, ..ListOptions::default() };
+            ListOptions { filter: Some(filter::exists(STAND_IN)), page_size: MAX_IDS as u32, ..ListOptions::default() };
         let take = |image: Image| {
             ids.push(image.id);
             true
@@ -98,7 +98,7 @@ pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, h
 }
 
 fn is_meant(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, hides: bool) -> bool {
-    // A centre is of the kind of the copy that was chosen instead.
+    // A representative is of the kind of the copy that was chosen instead.
     let mut chosen =
         group.images.iter().filter(|other| other.decision() == Decision::Kept).flat_map(|other| &other.relation);
     let relation = image.relation.as_ref().or_else(|| chosen.find(|relation| is_copy(relation.kind())));

@@ -1,7 +1,7 @@
 //! Lists groups of duplicates.
 
 use omma_client::Omma;
-use omma_client::proto::{CopyKind, CopyKindCount, Decision, DuplicateGroup, DuplicateImage, KeepReason};
+use omma_client::proto::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, DuplicateKindCount, KeepReason};
 use serde_json::json;
 
 use super::words::{cells, describe, plain};
@@ -16,16 +16,20 @@ use crate::text::thousands;
 #[derive(Default)]
 struct Listed {
     groups: Vec<DuplicateGroup>,
-    counts: Vec<CopyKindCount>,
+    counts: Vec<DuplicateKindCount>,
     more: bool,
 }
 
 /// All groups with an image of this kind.
-pub(crate) async fn groups_of(omma: &Omma, collection: &str, kind: CopyKind) -> Result<Vec<DuplicateGroup>, CliError> {
+pub(crate) async fn groups_of(
+    omma: &Omma,
+    collection: &str,
+    kind: DuplicateKind,
+) -> Result<Vec<DuplicateGroup>, CliError> {
     Ok(read(omma, collection, kind, usize::MAX).await?.groups)
 }
 
-async fn read(omma: &Omma, collection: &str, kind: CopyKind, limit: usize) -> Result<Listed, CliError> {
+async fn read(omma: &Omma, collection: &str, kind: DuplicateKind, limit: usize) -> Result<Listed, CliError> {
     let (mut listed, mut token) = (Listed::default(), String::new());
     loop {
         let page = omma.list_duplicates(collection, kind, token).await?;

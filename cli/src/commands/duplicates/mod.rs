@@ -6,9 +6,9 @@ mod groups;
 mod words;
 
 use clap::{Args, Subcommand, ValueEnum};
-use omma_client::proto::CopyKind;
+use omma_client::proto::DuplicateKind;
 
-pub(super) use self::copies::search_copies;
+pub(super) use self::copies::search_duplicates;
 pub(crate) use self::groups::{groups_of, table_of};
 use super::Context;
 use crate::args::InCollection;
@@ -76,13 +76,13 @@ enum Kind {
 }
 
 /// `Unspecified` stands for all copies.
-fn copy_kind(kind: Option<Kind>) -> CopyKind {
+fn copy_kind(kind: Option<Kind>) -> DuplicateKind {
     match kind {
-        None => CopyKind::Unspecified,
-        Some(Kind::Identical) => CopyKind::Identical,
-        Some(Kind::SamePicture) => CopyKind::SamePicture,
-        Some(Kind::PartOf) => CopyKind::PartOf,
-        Some(Kind::AnotherShot) => CopyKind::AnotherShot,
+        None => DuplicateKind::Unspecified,
+        Some(Kind::Identical) => DuplicateKind::Identical,
+        Some(Kind::SamePicture) => DuplicateKind::SamePicture,
+        Some(Kind::PartOf) => DuplicateKind::PartOf,
+        Some(Kind::AnotherShot) => DuplicateKind::AnotherShot,
     }
 }
 

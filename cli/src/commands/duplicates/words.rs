@@ -1,6 +1,6 @@
 //! Relations and reasons in words.
 
-use omma_client::proto::{BoundingBox, CopyKind, Relation};
+use omma_client::proto::{BoundingBox, DuplicateKind, Relation};
 use serde::Serialize;
 
 use crate::json;
@@ -14,8 +14,8 @@ pub(super) fn plain(value: impl Serialize) -> String {
 pub(super) fn describe(relation: &Relation) -> String {
     let share = relation.r#box.map(|part| (part.width * part.height * 100.0).round());
     let kind = match (relation.kind(), share) {
-        (CopyKind::PartOf, Some(share)) if relation.is_whole => format!("contains it, on {share} % of its area"),
-        (CopyKind::PartOf, Some(share)) => format!("part of it, {share} %"),
+        (DuplicateKind::PartOf, Some(share)) if relation.is_whole => format!("contains it, on {share} % of its area"),
+        (DuplicateKind::PartOf, Some(share)) => format!("part of it, {share} %"),
         (kind, _) => plain(kind),
     };
     let differences: Vec<_> = relation.differences().map(plain).collect();

@@ -1,9 +1,10 @@
 //! The collection of a run, and what its models lack.
 
 use omma_client::Omma;
-use omma_client::proto::{Collection, NamedVector};
+use omma_client::proto::Collection;
 use omma_common::error::Reason;
-use omma_common::ids::VectorId;
+use omma_common::ids::FieldId;
+use omma_common::schema::{FieldView, Schema};
 
 use crate::error::SyncError;
 use crate::observer::{Event, Observer};
@@ -32,10 +33,9 @@ pub(super) async fn ensure_collection(
     }
 }
 
-/// The id of the newest vector of a model that has not seen all images; `None` if there is none. Only then can an image
+/// The id of the newest field that is computed from pictures, and that some images lack; `None` if there is none. Only then can an image
 /// need its picture again.
-pub(super) fn newest_incomplete_model(collection: &Collection) -> Option<VectorId> {
-    let is_incomplete =
-        |vector: &&NamedVector| !vector.model.is_empty() && vector.image_count() < collection.image_count();
-    collection.vectors.iter().filter(is_incomplete).map(|vector| vector.id).max()
+pub(super) fn newest_incomplete_model(collection: &Collection) -> Option<FieldId> {
+    let is_incomplete = |field: &FieldView| field.needs_pictures() && field.image_count() < collection.image_count();
+    Schema::from(collection).added().filter(is_incomplete).map(|field| field.id).max()
 }

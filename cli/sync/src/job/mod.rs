@@ -11,10 +11,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
+use collection::{ensure_collection, newest_incomplete_model};
+use id_conflicts::find_conflict;
 use omma_client::proto::Collection;
 use omma_client::{Builder, Omma};
-use omma_common::ids::VectorId;
+use omma_common::ids::FieldId;
 use omma_common::shutdown::Shutdown;
+use selection::select;
+use table::{check_types, read_table};
 
 use crate::attributes::{AsText, AttributesById, Table};
 use crate::changes::folder_content::FolderContent;
@@ -30,14 +34,9 @@ use crate::sources::container::ContainerKind;
 use crate::sources::films::Ffmpeg;
 use crate::sources::left_out::{Examples, LeftOutReason};
 use crate::sources::origin::Origin;
-use crate::sources::picture_file::take_films;
-use crate::sources::picture_file::{FileSelection, Inputs, Listing};
+use crate::sources::picture_file::{FileSelection, Inputs, Listing, take_films};
 use crate::sources::source::Source;
 use crate::tally::Tally;
-use collection::{ensure_collection, newest_incomplete_model};
-use id_conflicts::find_conflict;
-use selection::select;
-use table::{check_types, read_table};
 
 pub(crate) struct Job<'a> {
     args: &'a Options,
@@ -46,7 +45,7 @@ pub(crate) struct Job<'a> {
     /// The collection under its own name: a run stays with it, whatever happens to an alias.
     pub(crate) collection: Collection,
     /// The newest model for which all files were looked up, since images without thumbnails need them again.
-    served_model: Option<VectorId>,
+    served_model: Option<FieldId>,
     source: Source,
     origin: Origin,
     selection: Arc<FileSelection>,

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::plan::decide;
-use super::{RecordTrust, Settings, supplied};
+use super::{RecordTrust, Settings, carry_over};
 use crate::attributes::Attributes;
 use crate::ids::file_of;
 use crate::kind::may_have_pages;
@@ -149,7 +149,6 @@ impl Feed<'_> {
         let former: Vec<_> = batch.iter().map(find).collect();
         let old_ids: Vec<String> = former.iter().flatten().collect::<BTreeSet<_>>().into_iter().cloned().collect();
         let digests: HashMap<_, _> = batch.iter().map(|hashed| (hashed.file.id.clone(), hashed.digest)).collect();
-        let vectors = self.settings.collection.vectors.clone();
         let asking = async move {
             let mut stored = omma.batch_get_images(&collection, ids, &ReadOptions::default()).await?;
             for ids in old_ids.chunks(LOOKUP_IMAGES) {
@@ -161,7 +160,7 @@ impl Feed<'_> {
                     && !old_ids.contains(&image.id)
             };
             let passing = stored.iter_mut().filter(|image| !stays(image)).collect();
-            supplied::fetch(&omma, &collection, &vectors, passing).await?;
+            carry_over::fetch(&omma, &collection, passing).await?;
             Ok(stored)
         };
         PendingLookup { batch, former, stored: tokio::spawn(asking) }
@@ -259,8 +258,8 @@ impl Feed<'_> {
             // Another client may write to the image before the picture is stored.
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
             let (if_absent, reencode) = (!stored.contains_key(id), self.settings.reencode);
-            let embeddings = self.inherited_embeddings(&hashed, &former, &stored);
-            let image = NewImage { attributes, embeddings, if_match, if_absent, reencode, ..NewImage::default() };
+            let carry_over = self.carry_over(&hashed, &former, &stored);
+            let image = NewImage { attributes, carry_over, if_match, if_absent, reencode, ..NewImage::default() };
             wanted.push((hashed, image));
         }
         if !wanted.is_empty() {

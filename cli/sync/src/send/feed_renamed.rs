@@ -1,13 +1,12 @@
-//! Attributes and supplied embeddings follow a picture that is renamed, and do not stay with its old name.
+//! Attributes, supplied embeddings and decisions follow a picture that is renamed, and do not stay with its old name.
 
 use std::collections::{BTreeMap, HashMap};
 
 use omma_client::ClientError;
-use omma_client::proto::{Embedding, Image};
+use omma_client::proto::Image;
 
 use super::feed::{Feed, HashedFile};
 use super::near_duplicate::is_near_duplicate;
-use super::supplied;
 use crate::attributes::Attributes;
 use crate::changes::former_ids::most_alike;
 use crate::sources::picture_file::PictureFile;
@@ -43,23 +42,31 @@ impl Feed<'_> {
         })
     }
 
-    /// The supplied embeddings that a file's picture had under other ids. All copies of a picture are equally good for that.
-    pub(super) fn inherited_embeddings(
+    /// What a file's picture passes on from the id that it had before, if it had one.
+    pub(super) fn carry_over(
         &self,
         hashed: &HashedFile,
         former: &[String],
         stored: &HashMap<String, Image>,
-    ) -> BTreeMap<String, Embedding> {
-        let has_picture = |image: &&Image| image.content_digest == hashed.digest.as_bytes();
-        if stored.get(&hashed.file.id).as_ref().is_some_and(has_picture) {
-            return BTreeMap::new();
+    ) -> Vec<u8> {
+        if stored.get(&hashed.file.id).is_some_and(|image| image.content_digest == hashed.digest.as_bytes()) {
+            return Vec::new();
         }
-        let replaced = self.settings.record.journal.replaced(&hashed.digest);
-        let copies = replaced.iter().map(|(_, image)| image).chain(former.iter().filter_map(|id| stored.get(id)));
-        copies
-            .filter(has_picture)
-            .flat_map(|image| supplied::embeddings(&self.settings.collection.vectors, image))
-            .collect()
+        let all = self.predecessors(hashed, former, stored).into_iter().map(|image| image.carry_over);
+        // Of copies that are equally likely, that with the most to lose.
+        all.max_by_key(Vec::len).unwrap_or_default()
+    }
+
+    /// The images that most likely had a file's picture before it was renamed.
+    fn predecessors(&self, hashed: &HashedFile, former: &[String], stored: &HashMap<String, Image>) -> Vec<Image> {
+        let record = self.settings.record;
+        let replaced = record.journal.replaced(&hashed.digest);
+        let images = former.iter().filter_map(|id| record.stamp(id).zip(stored.get(id)));
+        let images = images.filter(|(_, image)| image.content_digest == hashed.digest.as_bytes());
+        let all = replaced.iter().map(|(stamp, image)| (*stamp, image)).chain(images);
+        let latest: BTreeMap<_, _> = all.map(|(stamp, image)| (&image.id, (stamp, image))).collect();
+        let copies = most_alike(record, &hashed.file, latest.into_values(), |(stamp, image)| (&image.id, *stamp));
+        copies.into_iter().map(|(_, image)| image.clone()).collect()
     }
 
     /// The attributes that a picture had under another id, if it had one.
@@ -69,15 +76,9 @@ impl Feed<'_> {
         former: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, AmbiguousRename> {
-        let record = self.settings.record;
-        let replaced = record.journal.replaced(&hashed.digest);
-        let images = former.iter().filter_map(|id| record.stamp(id).zip(stored.get(id)));
-        let images = images.filter(|(_, image)| image.content_digest == hashed.digest.as_bytes());
-        let all = replaced.iter().map(|(stamp, image)| (*stamp, image)).chain(images);
-        let latest: BTreeMap<_, _> = all.map(|(stamp, image)| (&image.id, (stamp, image))).collect();
-        let copies = most_alike(record, &hashed.file, latest.into_values(), |(stamp, image)| (&image.id, *stamp));
+        let copies = self.predecessors(hashed, former, stored);
         // A copy without attributes has nothing to lose.
-        let mut images = copies.iter().map(|(_, image)| *image).filter(|image| !image.attributes.is_empty());
+        let mut images = copies.iter().filter(|image| !image.attributes.is_empty());
         let Some(first) = images.next() else { return Ok((!copies.is_empty()).then(Attributes::new)) };
         let result = |image: &Image| self.with_given(hashed, image.attributes.clone());
         match images.find(|other| result(other) != result(first)) {

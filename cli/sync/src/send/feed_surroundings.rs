@@ -24,7 +24,7 @@ impl Feed<'_> {
 
     /// Without the place, unless the collection keeps places.
     pub(super) fn kept(&self, mut of_file: Attributes) -> Attributes {
-        retain_kept(&mut of_file, self.settings.collection.keep_places);
+        retain_kept(&mut of_file, self.settings.collection.keep_gps);
         of_file
     }
 }

@@ -1,5 +1,6 @@
 //! Reads files, and sends those that the collection does not have yet.
 
+mod carry_over;
 mod expiry;
 mod feed;
 mod feed_containers;
@@ -7,7 +8,6 @@ mod feed_renamed;
 mod feed_surroundings;
 mod near_duplicate;
 mod plan;
-mod supplied;
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! Tells a new version of a picture from another picture.
 
 use bytes::Bytes;
-use omma_client::proto::{Collection, Hit, NamedVector, Query};
+use omma_client::proto::{Collection, Hit, Query};
 use omma_client::{ClientError, Omma, SearchOptions, query};
+use omma_common::schema::Schema;
 
 use crate::error::is_unavailable;
 
@@ -31,16 +32,13 @@ pub(super) async fn is_near_duplicate(
     }
 }
 
-/// The vector of the model that has seen most images; of several, the default. The default may have no model, or may not
+/// The field of the model that has seen most images; of several, the default. The default may have no model, or may not
 /// have seen the old version yet.
 fn surest_model(collection: &Collection) -> Option<String> {
-    let rank = |vector: &&NamedVector| (vector.image_count(), vector.name == collection.default_vector);
-    collection
-        .vectors
-        .iter()
-        .filter(|vector| !vector.model.is_empty() && !vector.regions)
-        .max_by_key(rank)
-        .map(|vector| vector.name.clone())
+    let with_models = Schema::from(collection).added().filter(|field| field.is_vector() && field.has_model());
+    with_models
+        .max_by_key(|field| (field.image_count(), field.name == collection.default_field))
+        .map(|field| field.name.clone())
 }
 
 fn is_version(hit: &Hit) -> bool {
@@ -49,16 +47,24 @@ fn is_version(hit: &Hit) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use omma_client::proto::{Field, FieldKind};
+
     use super::*;
 
     #[test]
     fn versions_are_compared_by_a_model_that_has_seen_them() {
-        let vectors = [("own", "", 9), ("a", "a", 9), ("b", "b", 9), ("slow", "slow", 8)].map(|(name, model, n)| {
-            NamedVector { name: name.into(), model: model.into(), image_count: Some(n), ..NamedVector::default() }
-        });
+        let fields = [("own", "supplied", 9), ("a", "model", 9), ("b", "model", 9), ("slow", "model", 8)].map(
+            |(name, source, n)| Field {
+                name: name.into(),
+                source: source.into(),
+                kind: FieldKind::Vector.into(),
+                image_count: Some(n),
+                ..Field::default()
+            },
+        );
         for (default, surest) in [("a", "a"), ("own", "b"), ("slow", "b")] {
-            let (vectors, default_vector) = (vectors.to_vec(), default.into());
-            assert_eq!(surest_model(&Collection { vectors, default_vector, ..Collection::default() }).unwrap(), surest);
+            let (fields, default_field) = (fields.to_vec(), default.into());
+            assert_eq!(surest_model(&Collection { fields, default_field, ..Collection::default() }).unwrap(), surest);
         }
     }
 

@@ -16,14 +16,30 @@ class Consistency(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CONSISTENCY_SESSION: _ClassVar[Consistency]
     CONSISTENCY_ANY: _ClassVar[Consistency]
 
-class CopyKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+class FieldKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
-    COPY_KIND_UNSPECIFIED: _ClassVar[CopyKind]
-    COPY_KIND_IDENTICAL: _ClassVar[CopyKind]
-    COPY_KIND_SAME_PICTURE: _ClassVar[CopyKind]
-    COPY_KIND_PART_OF: _ClassVar[CopyKind]
-    COPY_KIND_ANOTHER_SHOT: _ClassVar[CopyKind]
-    COPY_KIND_RAW_PAIR: _ClassVar[CopyKind]
+    FIELD_KIND_UNSPECIFIED: _ClassVar[FieldKind]
+    FIELD_KIND_VECTOR: _ClassVar[FieldKind]
+    FIELD_KIND_MULTI_VECTOR: _ClassVar[FieldKind]
+    FIELD_KIND_NUMBER: _ClassVar[FieldKind]
+    FIELD_KIND_KEYWORDS: _ClassVar[FieldKind]
+    FIELD_KIND_ATTRIBUTES: _ClassVar[FieldKind]
+    FIELD_KIND_BYTES: _ClassVar[FieldKind]
+
+class FieldState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    FIELD_STATE_UNSPECIFIED: _ClassVar[FieldState]
+    FIELD_STATE_BACKFILLING: _ClassVar[FieldState]
+    FIELD_STATE_READY: _ClassVar[FieldState]
+
+class DuplicateKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    DUPLICATE_KIND_UNSPECIFIED: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_IDENTICAL: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_SAME_PICTURE: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_PART_OF: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_ANOTHER_SHOT: _ClassVar[DuplicateKind]
+    DUPLICATE_KIND_RAW_PAIR: _ClassVar[DuplicateKind]
 
 class Difference(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -36,12 +52,6 @@ class Difference(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DIFFERENCE_OVERLAY: _ClassVar[Difference]
     DIFFERENCE_COLOURS: _ClassVar[Difference]
     DIFFERENCE_CONTENT: _ClassVar[Difference]
-
-class VectorState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
-    __slots__ = ()
-    VECTOR_STATE_UNSPECIFIED: _ClassVar[VectorState]
-    VECTOR_STATE_FILLING: _ClassVar[VectorState]
-    VECTOR_STATE_READY: _ClassVar[VectorState]
 
 class Quantization(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -113,7 +123,7 @@ class JobKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     JOB_KIND_UNSPECIFIED: _ClassVar[JobKind]
     JOB_KIND_DELETE_MATCHING: _ClassVar[JobKind]
-    JOB_KIND_FILL_VECTOR: _ClassVar[JobKind]
+    JOB_KIND_BACKFILL: _ClassVar[JobKind]
     JOB_KIND_FIND_DUPLICATES: _ClassVar[JobKind]
 
 class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
@@ -145,12 +155,22 @@ CONSISTENCY_UNSPECIFIED: Consistency
 CONSISTENCY_LINEARIZABLE: Consistency
 CONSISTENCY_SESSION: Consistency
 CONSISTENCY_ANY: Consistency
-COPY_KIND_UNSPECIFIED: CopyKind
-COPY_KIND_IDENTICAL: CopyKind
-COPY_KIND_SAME_PICTURE: CopyKind
-COPY_KIND_PART_OF: CopyKind
-COPY_KIND_ANOTHER_SHOT: CopyKind
-COPY_KIND_RAW_PAIR: CopyKind
+FIELD_KIND_UNSPECIFIED: FieldKind
+FIELD_KIND_VECTOR: FieldKind
+FIELD_KIND_MULTI_VECTOR: FieldKind
+FIELD_KIND_NUMBER: FieldKind
+FIELD_KIND_KEYWORDS: FieldKind
+FIELD_KIND_ATTRIBUTES: FieldKind
+FIELD_KIND_BYTES: FieldKind
+FIELD_STATE_UNSPECIFIED: FieldState
+FIELD_STATE_BACKFILLING: FieldState
+FIELD_STATE_READY: FieldState
+DUPLICATE_KIND_UNSPECIFIED: DuplicateKind
+DUPLICATE_KIND_IDENTICAL: DuplicateKind
+DUPLICATE_KIND_SAME_PICTURE: DuplicateKind
+DUPLICATE_KIND_PART_OF: DuplicateKind
+DUPLICATE_KIND_ANOTHER_SHOT: DuplicateKind
+DUPLICATE_KIND_RAW_PAIR: DuplicateKind
 DIFFERENCE_UNSPECIFIED: Difference
 DIFFERENCE_TURNED: Difference
 DIFFERENCE_MIRRORED: Difference
@@ -160,9 +180,6 @@ DIFFERENCE_SHARPNESS: Difference
 DIFFERENCE_OVERLAY: Difference
 DIFFERENCE_COLOURS: Difference
 DIFFERENCE_CONTENT: Difference
-VECTOR_STATE_UNSPECIFIED: VectorState
-VECTOR_STATE_FILLING: VectorState
-VECTOR_STATE_READY: VectorState
 QUANTIZATION_UNSPECIFIED: Quantization
 QUANTIZATION_I16: Quantization
 QUANTIZATION_I8: Quantization
@@ -204,7 +221,7 @@ AGREEMENT_CATCHING_UP: Agreement
 AGREEMENT_DIFFERENT: Agreement
 JOB_KIND_UNSPECIFIED: JobKind
 JOB_KIND_DELETE_MATCHING: JobKind
-JOB_KIND_FILL_VECTOR: JobKind
+JOB_KIND_BACKFILL: JobKind
 JOB_KIND_FIND_DUPLICATES: JobKind
 JOB_STATE_UNSPECIFIED: JobState
 JOB_STATE_RUNNING: JobState
@@ -275,7 +292,7 @@ class StringList(_message.Message):
     def __init__(self, values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Image(_message.Message):
-    __slots__ = ("id", "attributes", "content_digest", "embedding", "thumbnail", "create_time", "etag", "embeddings", "needs_picture", "file_attributes")
+    __slots__ = ("id", "attributes", "content_digest", "embeddings", "thumbnail", "create_time", "etag", "fields", "needs_picture", "file_attributes", "carry_over")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -290,6 +307,13 @@ class Image(_message.Message):
         key: str
         value: Embedding
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Embedding, _Mapping]] = ...) -> None: ...
+    class FieldsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
     class FileAttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -300,24 +324,26 @@ class Image(_message.Message):
     ID_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     CONTENT_DIGEST_FIELD_NUMBER: _ClassVar[int]
-    EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
     ETAG_FIELD_NUMBER: _ClassVar[int]
-    EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
     NEEDS_PICTURE_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
     id: str
     attributes: _containers.MessageMap[str, AttributeValue]
     content_digest: bytes
-    embedding: Embedding
+    embeddings: _containers.MessageMap[str, Embedding]
     thumbnail: bytes
     create_time: _timestamp_pb2.Timestamp
     etag: str
-    embeddings: _containers.MessageMap[str, Embedding]
+    fields: _containers.MessageMap[str, AttributeValue]
     needs_picture: bool
     file_attributes: _containers.MessageMap[str, AttributeValue]
-    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., needs_picture: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
+    carry_over: bytes
+    def __init__(self, id: _Optional[str] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., content_digest: _Optional[bytes] = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., thumbnail: _Optional[bytes] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., etag: _Optional[str] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., needs_picture: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., carry_over: _Optional[bytes] = ...) -> None: ...
 
 class SessionToken(_message.Message):
     __slots__ = ("value",)
@@ -346,26 +372,24 @@ class GroupFailure(_message.Message):
     def __init__(self, group_id: _Optional[int] = ..., code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Filter(_message.Message):
-    __slots__ = ("equals", "is_in", "range", "exists", "all_of", "any_of", "negation", "text", "within")
+    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within")
     EQUALS_FIELD_NUMBER: _ClassVar[int]
-    IS_IN_FIELD_NUMBER: _ClassVar[int]
+    IN_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
     EXISTS_FIELD_NUMBER: _ClassVar[int]
     ALL_OF_FIELD_NUMBER: _ClassVar[int]
     ANY_OF_FIELD_NUMBER: _ClassVar[int]
-    NEGATION_FIELD_NUMBER: _ClassVar[int]
+    NOT_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WITHIN_FIELD_NUMBER: _ClassVar[int]
     equals: EqualsCondition
-    is_in: InCondition
     range: RangeCondition
     exists: ExistsCondition
     all_of: FilterList
     any_of: FilterList
-    negation: Filter
     text: str
     within: WithinCondition
-    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., is_in: _Optional[_Union[InCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., negation: _Optional[_Union[Filter, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ...) -> None: ...
+    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., **kwargs) -> None: ...
 
 class FilterList(_message.Message):
     __slots__ = ("filters",)
@@ -421,7 +445,88 @@ class WithinCondition(_message.Message):
     meters: float
     def __init__(self, attribute: _Optional[str] = ..., latitude: _Optional[float] = ..., longitude: _Optional[float] = ..., meters: _Optional[float] = ...) -> None: ...
 
-class FoundCopy(_message.Message):
+class Field(_message.Message):
+    __slots__ = ("name", "id", "kind", "source", "input", "model", "vector_space", "projection", "background", "state", "image_count")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    INPUT_FIELD_NUMBER: _ClassVar[int]
+    MODEL_FIELD_NUMBER: _ClassVar[int]
+    VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
+    PROJECTION_FIELD_NUMBER: _ClassVar[int]
+    BACKGROUND_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    id: int
+    kind: FieldKind
+    source: str
+    input: str
+    model: str
+    vector_space: VectorSpace
+    projection: Projection
+    background: bool
+    state: FieldState
+    image_count: int
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., kind: _Optional[_Union[FieldKind, str]] = ..., source: _Optional[str] = ..., input: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., projection: _Optional[_Union[Projection, _Mapping]] = ..., background: bool = ..., state: _Optional[_Union[FieldState, str]] = ..., image_count: _Optional[int] = ...) -> None: ...
+
+class VectorSpace(_message.Message):
+    __slots__ = ("id", "dimension")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    DIMENSION_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    dimension: int
+    def __init__(self, id: _Optional[str] = ..., dimension: _Optional[int] = ...) -> None: ...
+
+class Projection(_message.Message):
+    __slots__ = ("weights", "unrelated_score", "match_threshold", "digest", "size_bytes")
+    WEIGHTS_FIELD_NUMBER: _ClassVar[int]
+    UNRELATED_SCORE_FIELD_NUMBER: _ClassVar[int]
+    MATCH_THRESHOLD_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    weights: bytes
+    unrelated_score: float
+    match_threshold: float
+    digest: bytes
+    size_bytes: int
+    def __init__(self, weights: _Optional[bytes] = ..., unrelated_score: _Optional[float] = ..., match_threshold: _Optional[float] = ..., digest: _Optional[bytes] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+
+class EmbeddingsValue(_message.Message):
+    __slots__ = ("whole", "parts", "is_rounded")
+    WHOLE_FIELD_NUMBER: _ClassVar[int]
+    PARTS_FIELD_NUMBER: _ClassVar[int]
+    IS_ROUNDED_FIELD_NUMBER: _ClassVar[int]
+    whole: bytes
+    parts: _containers.RepeatedCompositeFieldContainer[PartEmbedding]
+    is_rounded: bool
+    def __init__(self, whole: _Optional[bytes] = ..., parts: _Optional[_Iterable[_Union[PartEmbedding, _Mapping]]] = ..., is_rounded: bool = ...) -> None: ...
+
+class PartEmbedding(_message.Message):
+    __slots__ = ("box", "numbers")
+    BOX_FIELD_NUMBER: _ClassVar[int]
+    NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    box: BoundingBox
+    numbers: bytes
+    def __init__(self, box: _Optional[_Union[BoundingBox, _Mapping]] = ..., numbers: _Optional[bytes] = ...) -> None: ...
+
+class AttributesValue(_message.Message):
+    __slots__ = ("attributes", "payload")
+    class AttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    PAYLOAD_FIELD_NUMBER: _ClassVar[int]
+    attributes: _containers.MessageMap[str, AttributeValue]
+    payload: bytes
+    def __init__(self, attributes: _Optional[_Mapping[str, AttributeValue]] = ..., payload: _Optional[bytes] = ...) -> None: ...
+
+class Duplicate(_message.Message):
     __slots__ = ("id", "relation", "score")
     ID_FIELD_NUMBER: _ClassVar[int]
     RELATION_FIELD_NUMBER: _ClassVar[int]
@@ -440,17 +545,17 @@ class Relation(_message.Message):
     DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
     IS_EDITED_FIELD_NUMBER: _ClassVar[int]
     OTHER_IS_EDITED_FIELD_NUMBER: _ClassVar[int]
-    kind: CopyKind
+    kind: DuplicateKind
     is_whole: bool
     box: BoundingBox
     transform: _containers.RepeatedScalarFieldContainer[float]
     differences: _containers.RepeatedScalarFieldContainer[Difference]
     is_edited: bool
     other_is_edited: bool
-    def __init__(self, kind: _Optional[_Union[CopyKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "vectors", "default_vector", "keep_places", "memory_bytes")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field")
     NAME_FIELD_NUMBER: _ClassVar[int]
     UID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -462,10 +567,11 @@ class Collection(_message.Message):
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     THUMBNAIL_BYTES_FIELD_NUMBER: _ClassVar[int]
-    VECTORS_FIELD_NUMBER: _ClassVar[int]
-    DEFAULT_VECTOR_FIELD_NUMBER: _ClassVar[int]
-    KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    DEFAULT_FIELD_FIELD_NUMBER: _ClassVar[int]
+    KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    EMBEDDING_FIELD_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -477,95 +583,34 @@ class Collection(_message.Message):
     expiry_attribute: str
     digest: bytes
     thumbnail_bytes: int
-    vectors: _containers.RepeatedCompositeFieldContainer[NamedVector]
-    default_vector: str
-    keep_places: bool
+    fields: _containers.RepeatedCompositeFieldContainer[Field]
+    default_field: str
+    keep_gps: bool
     memory_bytes: int
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., vectors: _Optional[_Iterable[_Union[NamedVector, _Mapping]]] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ..., memory_bytes: _Optional[int] = ...) -> None: ...
-
-class NamedVector(_message.Message):
-    __slots__ = ("name", "id", "vector_space", "model", "state", "background", "image_count", "regions", "projection")
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    ID_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
-    MODEL_FIELD_NUMBER: _ClassVar[int]
-    STATE_FIELD_NUMBER: _ClassVar[int]
-    BACKGROUND_FIELD_NUMBER: _ClassVar[int]
-    IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
-    REGIONS_FIELD_NUMBER: _ClassVar[int]
-    PROJECTION_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    id: int
-    vector_space: VectorSpace
-    model: str
-    state: VectorState
-    background: bool
-    image_count: int
-    regions: bool
-    projection: Projection
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., model: _Optional[str] = ..., state: _Optional[_Union[VectorState, str]] = ..., background: bool = ..., image_count: _Optional[int] = ..., regions: bool = ..., projection: _Optional[_Union[Projection, _Mapping]] = ...) -> None: ...
-
-class Projection(_message.Message):
-    __slots__ = ("source", "numbers", "unrelated_score", "alike_score", "digest", "size_bytes")
-    SOURCE_FIELD_NUMBER: _ClassVar[int]
-    NUMBERS_FIELD_NUMBER: _ClassVar[int]
-    UNRELATED_SCORE_FIELD_NUMBER: _ClassVar[int]
-    ALIKE_SCORE_FIELD_NUMBER: _ClassVar[int]
-    DIGEST_FIELD_NUMBER: _ClassVar[int]
-    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
-    source: str
-    numbers: bytes
-    unrelated_score: float
-    alike_score: float
-    digest: bytes
-    size_bytes: int
-    def __init__(self, source: _Optional[str] = ..., numbers: _Optional[bytes] = ..., unrelated_score: _Optional[float] = ..., alike_score: _Optional[float] = ..., digest: _Optional[bytes] = ..., size_bytes: _Optional[int] = ...) -> None: ...
-
-class NewVector(_message.Message):
-    __slots__ = ("name", "model", "vector_space", "background", "regions", "projection")
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    MODEL_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
-    BACKGROUND_FIELD_NUMBER: _ClassVar[int]
-    REGIONS_FIELD_NUMBER: _ClassVar[int]
-    PROJECTION_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    model: str
-    vector_space: VectorSpace
-    background: bool
-    regions: bool
-    projection: Projection
-    def __init__(self, name: _Optional[str] = ..., model: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., background: bool = ..., regions: bool = ..., projection: _Optional[_Union[Projection, _Mapping]] = ...) -> None: ...
-
-class VectorSpace(_message.Message):
-    __slots__ = ("id", "dimension")
-    ID_FIELD_NUMBER: _ClassVar[int]
-    DIMENSION_FIELD_NUMBER: _ClassVar[int]
-    id: str
-    dimension: int
-    def __init__(self, id: _Optional[str] = ..., dimension: _Optional[int] = ...) -> None: ...
+    embedding_field: str
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("name", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "vectors", "keep_places")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "fields", "keep_gps")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     QUANTIZATION_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_THUMBNAILS_FIELD_NUMBER: _ClassVar[int]
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
-    VECTORS_FIELD_NUMBER: _ClassVar[int]
-    KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
+    collection: str
     vector_space: VectorSpace
     request_id: str
     quantization: Quantization
     without_thumbnails: bool
     picture_url: str
     expiry_attribute: str
-    vectors: _containers.RepeatedCompositeFieldContainer[NewVector]
-    keep_places: bool
-    def __init__(self, name: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., vectors: _Optional[_Iterable[_Union[NewVector, _Mapping]]] = ..., keep_places: bool = ...) -> None: ...
+    fields: _containers.RepeatedCompositeFieldContainer[Field]
+    keep_gps: bool
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -574,10 +619,10 @@ class CreateCollectionResponse(_message.Message):
     def __init__(self, collection: _Optional[_Union[Collection, _Mapping]] = ...) -> None: ...
 
 class GetCollectionRequest(_message.Message):
-    __slots__ = ("name",)
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    __slots__ = ("collection",)
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    def __init__(self, collection: _Optional[str] = ...) -> None: ...
 
 class GetCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -602,32 +647,32 @@ class ListCollectionsResponse(_message.Message):
     def __init__(self, collections: _Optional[_Iterable[_Union[Collection, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class DeleteCollectionRequest(_message.Message):
-    __slots__ = ("name", "request_id")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("collection", "request_id")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    collection: str
     request_id: str
-    def __init__(self, name: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteCollectionResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("name", "expiry_attribute", "picture_url", "request_id", "default_vector", "keep_places")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("collection", "expiry_attribute", "picture_url", "request_id", "default_field", "keep_gps")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
-    DEFAULT_VECTOR_FIELD_NUMBER: _ClassVar[int]
-    KEEP_PLACES_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    DEFAULT_FIELD_FIELD_NUMBER: _ClassVar[int]
+    KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
+    collection: str
     expiry_attribute: str
     picture_url: str
     request_id: str
-    default_vector: str
-    keep_places: bool
-    def __init__(self, name: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_vector: _Optional[str] = ..., keep_places: bool = ...) -> None: ...
+    default_field: str
+    keep_gps: bool
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -635,17 +680,17 @@ class UpdateCollectionResponse(_message.Message):
     collection: Collection
     def __init__(self, collection: _Optional[_Union[Collection, _Mapping]] = ...) -> None: ...
 
-class AddVectorRequest(_message.Message):
-    __slots__ = ("collection", "vector", "request_id")
+class AddFieldRequest(_message.Message):
+    __slots__ = ("collection", "field", "request_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    vector: NewVector
+    field: Field
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., vector: _Optional[_Union[NewVector, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., field: _Optional[_Union[Field, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
 
-class AddVectorResponse(_message.Message):
+class AddFieldResponse(_message.Message):
     __slots__ = ("collection", "job_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
@@ -653,24 +698,24 @@ class AddVectorResponse(_message.Message):
     job_id: int
     def __init__(self, collection: _Optional[_Union[Collection, _Mapping]] = ..., job_id: _Optional[int] = ...) -> None: ...
 
-class DropVectorRequest(_message.Message):
-    __slots__ = ("collection", "vector", "request_id")
+class DropFieldRequest(_message.Message):
+    __slots__ = ("collection", "field", "request_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    vector: str
+    field: str
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., vector: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., field: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
-class DropVectorResponse(_message.Message):
+class DropFieldResponse(_message.Message):
     __slots__ = ("collection",)
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     collection: Collection
     def __init__(self, collection: _Optional[_Union[Collection, _Mapping]] = ...) -> None: ...
 
-class LearnVectorRequest(_message.Message):
-    __slots__ = ("collection", "labels", "label_attribute", "source", "name", "all_classes", "dry_run", "request_id")
+class LearnProjectionRequest(_message.Message):
+    __slots__ = ("collection", "labels", "label_attribute", "input", "name", "all_classes", "dry_run", "request_id")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -681,7 +726,7 @@ class LearnVectorRequest(_message.Message):
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     LABEL_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
-    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    INPUT_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ALL_CLASSES_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
@@ -689,38 +734,38 @@ class LearnVectorRequest(_message.Message):
     collection: str
     labels: _containers.ScalarMap[str, str]
     label_attribute: str
-    source: str
+    input: str
     name: str
     all_classes: bool
     dry_run: bool
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., label_attribute: _Optional[str] = ..., source: _Optional[str] = ..., name: _Optional[str] = ..., all_classes: bool = ..., dry_run: bool = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., label_attribute: _Optional[str] = ..., input: _Optional[str] = ..., name: _Optional[str] = ..., all_classes: bool = ..., dry_run: bool = ..., request_id: _Optional[str] = ...) -> None: ...
 
-class LearnVectorResponse(_message.Message):
-    __slots__ = ("trials", "method", "source", "vector", "job_id", "image_count", "class_count", "unknown_count", "single_count", "unknown_ids")
-    TRIALS_FIELD_NUMBER: _ClassVar[int]
+class LearnProjectionResponse(_message.Message):
+    __slots__ = ("evaluations", "method", "input", "field", "job_id", "image_count", "class_count", "unknown_count", "single_count", "unknown_ids")
+    EVALUATIONS_FIELD_NUMBER: _ClassVar[int]
     METHOD_FIELD_NUMBER: _ClassVar[int]
-    SOURCE_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    INPUT_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     CLASS_COUNT_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_COUNT_FIELD_NUMBER: _ClassVar[int]
     SINGLE_COUNT_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_IDS_FIELD_NUMBER: _ClassVar[int]
-    trials: _containers.RepeatedCompositeFieldContainer[Trial]
+    evaluations: _containers.RepeatedCompositeFieldContainer[Evaluation]
     method: LearningMethod
-    source: str
-    vector: str
+    input: str
+    field: str
     job_id: int
     image_count: int
     class_count: int
     unknown_count: int
     single_count: int
     unknown_ids: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, trials: _Optional[_Iterable[_Union[Trial, _Mapping]]] = ..., method: _Optional[_Union[LearningMethod, str]] = ..., source: _Optional[str] = ..., vector: _Optional[str] = ..., job_id: _Optional[int] = ..., image_count: _Optional[int] = ..., class_count: _Optional[int] = ..., unknown_count: _Optional[int] = ..., single_count: _Optional[int] = ..., unknown_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, evaluations: _Optional[_Iterable[_Union[Evaluation, _Mapping]]] = ..., method: _Optional[_Union[LearningMethod, str]] = ..., input: _Optional[str] = ..., field: _Optional[str] = ..., job_id: _Optional[int] = ..., image_count: _Optional[int] = ..., class_count: _Optional[int] = ..., unknown_count: _Optional[int] = ..., single_count: _Optional[int] = ..., unknown_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
-class Trial(_message.Message):
+class Evaluation(_message.Message):
     __slots__ = ("method", "known_classes", "new_classes")
     METHOD_FIELD_NUMBER: _ClassVar[int]
     KNOWN_CLASSES_FIELD_NUMBER: _ClassVar[int]
@@ -731,20 +776,20 @@ class Trial(_message.Message):
     def __init__(self, method: _Optional[_Union[LearningMethod, str]] = ..., known_classes: _Optional[_Union[Quality, _Mapping]] = ..., new_classes: _Optional[_Union[Quality, _Mapping]] = ...) -> None: ...
 
 class Quality(_message.Message):
-    __slots__ = ("precision", "mean_average_precision")
-    PRECISION_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("precision_at_1", "mean_average_precision")
+    PRECISION_AT_1_FIELD_NUMBER: _ClassVar[int]
     MEAN_AVERAGE_PRECISION_FIELD_NUMBER: _ClassVar[int]
-    precision: float
+    precision_at_1: float
     mean_average_precision: float
-    def __init__(self, precision: _Optional[float] = ..., mean_average_precision: _Optional[float] = ...) -> None: ...
+    def __init__(self, precision_at_1: _Optional[float] = ..., mean_average_precision: _Optional[float] = ...) -> None: ...
 
 class GetProjectionRequest(_message.Message):
-    __slots__ = ("collection", "vector")
+    __slots__ = ("collection", "field")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    vector: str
-    def __init__(self, collection: _Optional[str] = ..., vector: _Optional[str] = ...) -> None: ...
+    field: str
+    def __init__(self, collection: _Optional[str] = ..., field: _Optional[str] = ...) -> None: ...
 
 class GetProjectionResponse(_message.Message):
     __slots__ = ("projection",)
@@ -761,14 +806,14 @@ class Alias(_message.Message):
     def __init__(self, name: _Optional[str] = ..., collection: _Optional[str] = ...) -> None: ...
 
 class SetAliasRequest(_message.Message):
-    __slots__ = ("name", "collection", "request_id")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("alias", "collection", "request_id")
+    ALIAS_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    alias: str
     collection: str
     request_id: str
-    def __init__(self, name: _Optional[str] = ..., collection: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, alias: _Optional[str] = ..., collection: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class SetAliasResponse(_message.Message):
     __slots__ = ("alias", "previous_collection")
@@ -779,10 +824,10 @@ class SetAliasResponse(_message.Message):
     def __init__(self, alias: _Optional[_Union[Alias, _Mapping]] = ..., previous_collection: _Optional[str] = ...) -> None: ...
 
 class GetAliasRequest(_message.Message):
-    __slots__ = ("name",)
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
+    __slots__ = ("alias",)
+    ALIAS_FIELD_NUMBER: _ClassVar[int]
+    alias: str
+    def __init__(self, alias: _Optional[str] = ...) -> None: ...
 
 class GetAliasResponse(_message.Message):
     __slots__ = ("alias",)
@@ -801,19 +846,19 @@ class ListAliasesResponse(_message.Message):
     def __init__(self, aliases: _Optional[_Iterable[_Union[Alias, _Mapping]]] = ...) -> None: ...
 
 class DeleteAliasRequest(_message.Message):
-    __slots__ = ("name", "request_id")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("alias", "request_id")
+    ALIAS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    alias: str
     request_id: str
-    def __init__(self, name: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, alias: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteAliasResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "amend", "file_attributes", "find_copies", "boxes")
+    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "carry_over")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -843,10 +888,11 @@ class NewImage(_message.Message):
     IF_MATCH_FIELD_NUMBER: _ClassVar[int]
     IF_ABSENT_FIELD_NUMBER: _ClassVar[int]
     EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
-    AMEND_FIELD_NUMBER: _ClassVar[int]
+    UPDATE_MASK_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
-    FIND_COPIES_FIELD_NUMBER: _ClassVar[int]
+    FIND_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     BOXES_FIELD_NUMBER: _ClassVar[int]
+    CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
     id: str
     picture: bytes
     embedding: Embedding
@@ -855,23 +901,24 @@ class NewImage(_message.Message):
     if_match: str
     if_absent: bool
     embeddings: _containers.MessageMap[str, Embedding]
-    amend: bool
+    update_mask: _containers.RepeatedScalarFieldContainer[str]
     file_attributes: _containers.MessageMap[str, AttributeValue]
-    find_copies: bool
+    find_duplicates: bool
     boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., amend: bool = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_copies: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ...) -> None: ...
+    carry_over: bytes
+    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., carry_over: _Optional[bytes] = ...) -> None: ...
 
 class PutResult(_message.Message):
-    __slots__ = ("id", "effect", "error", "copies")
+    __slots__ = ("id", "effect", "error", "duplicates")
     ID_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
-    COPIES_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     id: str
     effect: PutEffect
     error: Status
-    copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
-    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
+    duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
+    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ...) -> None: ...
 
 class PutImagesRequest(_message.Message):
     __slots__ = ("collection", "images", "request_id")
@@ -918,20 +965,20 @@ class IngestImagesResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[PutResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class GetImageRequest(_message.Message):
-    __slots__ = ("collection", "id", "include_embedding", "consistency", "session_tokens", "include_thumbnail")
+    __slots__ = ("collection", "id", "include_embeddings", "consistency", "session_tokens", "include_thumbnail")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
-    INCLUDE_EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     collection: str
     id: str
-    include_embedding: bool
+    include_embeddings: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_thumbnail: bool
-    def __init__(self, collection: _Optional[str] = ..., id: _Optional[str] = ..., include_embedding: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., id: _Optional[str] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ...) -> None: ...
 
 class GetImageResponse(_message.Message):
     __slots__ = ("image",)
@@ -940,20 +987,22 @@ class GetImageResponse(_message.Message):
     def __init__(self, image: _Optional[_Union[Image, _Mapping]] = ...) -> None: ...
 
 class BatchGetImagesRequest(_message.Message):
-    __slots__ = ("collection", "ids", "include_embedding", "consistency", "session_tokens", "include_thumbnail")
+    __slots__ = ("collection", "ids", "include_embeddings", "consistency", "session_tokens", "include_thumbnail", "include_carry_over")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
-    INCLUDE_EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
     collection: str
     ids: _containers.RepeatedScalarFieldContainer[str]
-    include_embedding: bool
+    include_embeddings: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_thumbnail: bool
-    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embedding: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ...) -> None: ...
+    include_carry_over: bool
+    def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., include_carry_over: bool = ...) -> None: ...
 
 class BatchGetImagesResponse(_message.Message):
     __slots__ = ("images",)
@@ -993,14 +1042,14 @@ class DeleteImagesResponse(_message.Message):
     def __init__(self, deleted_count: _Optional[int] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
 class ListImagesRequest(_message.Message):
-    __slots__ = ("collection", "filter", "id_prefix", "order", "page_size", "page_token", "include_embedding", "include_thumbnail", "consistency", "session_tokens")
+    __slots__ = ("collection", "filter", "id_prefix", "order", "page_size", "page_token", "include_embeddings", "include_thumbnail", "consistency", "session_tokens")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     ID_PREFIX_FIELD_NUMBER: _ClassVar[int]
     ORDER_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
-    INCLUDE_EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_EMBEDDINGS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
@@ -1010,11 +1059,11 @@ class ListImagesRequest(_message.Message):
     order: ImageOrder
     page_size: int
     page_token: str
-    include_embedding: bool
+    include_embeddings: bool
     include_thumbnail: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
-    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., id_prefix: _Optional[str] = ..., order: _Optional[_Union[ImageOrder, _Mapping]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_embedding: bool = ..., include_thumbnail: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., id_prefix: _Optional[str] = ..., order: _Optional[_Union[ImageOrder, _Mapping]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_embeddings: bool = ..., include_thumbnail: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ...) -> None: ...
 
 class ImageOrder(_message.Message):
     __slots__ = ("attribute", "descending", "by_create_time")
@@ -1105,20 +1154,20 @@ class DeleteMatchingImagesResponse(_message.Message):
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Query(_message.Message):
-    __slots__ = ("picture", "embedding", "image_id", "text", "mixture", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "vectors", "distinct", "include_hidden", "box", "without_regions", "diversity")
+    __slots__ = ("picture", "embedding", "image_id", "text", "terms", "k", "min_score", "filter", "group_by", "accuracy", "min_relevance", "fields", "collapse_duplicates", "include_hidden", "box", "without_regions", "diversity")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
-    MIXTURE_FIELD_NUMBER: _ClassVar[int]
+    TERMS_FIELD_NUMBER: _ClassVar[int]
     K_FIELD_NUMBER: _ClassVar[int]
     MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     GROUP_BY_FIELD_NUMBER: _ClassVar[int]
     ACCURACY_FIELD_NUMBER: _ClassVar[int]
     MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
-    VECTORS_FIELD_NUMBER: _ClassVar[int]
-    DISTINCT_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    COLLAPSE_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_HIDDEN_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
     WITHOUT_REGIONS_FIELD_NUMBER: _ClassVar[int]
@@ -1127,22 +1176,22 @@ class Query(_message.Message):
     embedding: Embedding
     image_id: str
     text: str
-    mixture: Mixture
+    terms: _containers.RepeatedCompositeFieldContainer[Term]
     k: int
     min_score: float
     filter: Filter
     group_by: GroupBy
     accuracy: float
     min_relevance: float
-    vectors: _containers.RepeatedCompositeFieldContainer[WeightedVector]
-    distinct: bool
+    fields: _containers.RepeatedCompositeFieldContainer[WeightedField]
+    collapse_duplicates: bool
     include_hidden: bool
     box: BoundingBox
     without_regions: bool
     diversity: float
-    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., mixture: _Optional[_Union[Mixture, _Mapping]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., vectors: _Optional[_Iterable[_Union[WeightedVector, _Mapping]]] = ..., distinct: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ...) -> None: ...
+    def __init__(self, picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., image_id: _Optional[str] = ..., text: _Optional[str] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ..., k: _Optional[int] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., group_by: _Optional[_Union[GroupBy, _Mapping]] = ..., accuracy: _Optional[float] = ..., min_relevance: _Optional[float] = ..., fields: _Optional[_Iterable[_Union[WeightedField, _Mapping]]] = ..., collapse_duplicates: bool = ..., include_hidden: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., without_regions: bool = ..., diversity: _Optional[float] = ...) -> None: ...
 
-class WeightedVector(_message.Message):
+class WeightedField(_message.Message):
     __slots__ = ("name", "weight")
     NAME_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
@@ -1150,13 +1199,7 @@ class WeightedVector(_message.Message):
     weight: float
     def __init__(self, name: _Optional[str] = ..., weight: _Optional[float] = ...) -> None: ...
 
-class Mixture(_message.Message):
-    __slots__ = ("parts",)
-    PARTS_FIELD_NUMBER: _ClassVar[int]
-    parts: _containers.RepeatedCompositeFieldContainer[WeightedTarget]
-    def __init__(self, parts: _Optional[_Iterable[_Union[WeightedTarget, _Mapping]]] = ...) -> None: ...
-
-class WeightedTarget(_message.Message):
+class Term(_message.Message):
     __slots__ = ("picture", "embedding", "image_id", "text", "weight", "box")
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
@@ -1197,27 +1240,32 @@ class SearchRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "vectors", "unseen_count", "without_regions_count")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts")
+    class MissingCountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     HITS_FIELD_NUMBER: _ClassVar[int]
     COVERAGE_FIELD_NUMBER: _ClassVar[int]
     TIMINGS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_WORDS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
-    VECTORS_FIELD_NUMBER: _ClassVar[int]
-    UNSEEN_COUNT_FIELD_NUMBER: _ClassVar[int]
-    WITHOUT_REGIONS_COUNT_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
     unknown_words: _containers.RepeatedScalarFieldContainer[str]
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    vectors: _containers.RepeatedScalarFieldContainer[str]
-    unseen_count: int
-    without_regions_count: int
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., vectors: _Optional[_Iterable[str]] = ..., unseen_count: _Optional[int] = ..., without_regions_count: _Optional[int] = ...) -> None: ...
+    fields: _containers.RepeatedScalarFieldContainer[str]
+    missing_counts: _containers.ScalarMap[str, int]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "box", "located", "because_of")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1232,26 +1280,44 @@ class Hit(_message.Message):
         key: str
         value: AttributeValue
         def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    class FieldsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    class ScoresEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
     ID_FIELD_NUMBER: _ClassVar[int]
     SCORE_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
-    LOCATED_FIELD_NUMBER: _ClassVar[int]
-    BECAUSE_OF_FIELD_NUMBER: _ClassVar[int]
+    VERIFIED_FIELD_NUMBER: _ClassVar[int]
+    SEED_ID_FIELD_NUMBER: _ClassVar[int]
+    SCORES_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
     relevance: float
     file_attributes: _containers.MessageMap[str, AttributeValue]
+    fields: _containers.MessageMap[str, AttributeValue]
     box: BoundingBox
-    located: bool
-    because_of: str
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., located: bool = ..., because_of: _Optional[str] = ...) -> None: ...
+    verified: bool
+    seed_id: str
+    scores: _containers.ScalarMap[str, float]
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class SearchTimings(_message.Message):
-    __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "second_look")
+    __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "rerank")
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     ENCODE_FIELD_NUMBER: _ClassVar[int]
     DECODE_FIELD_NUMBER: _ClassVar[int]
@@ -1259,7 +1325,7 @@ class SearchTimings(_message.Message):
     INFERENCE_FIELD_NUMBER: _ClassVar[int]
     FAN_OUT_FIELD_NUMBER: _ClassVar[int]
     MERGE_FIELD_NUMBER: _ClassVar[int]
-    SECOND_LOOK_FIELD_NUMBER: _ClassVar[int]
+    RERANK_FIELD_NUMBER: _ClassVar[int]
     total: _duration_pb2.Duration
     encode: _duration_pb2.Duration
     decode: _duration_pb2.Duration
@@ -1267,8 +1333,8 @@ class SearchTimings(_message.Message):
     inference: _duration_pb2.Duration
     fan_out: _duration_pb2.Duration
     merge: _duration_pb2.Duration
-    second_look: _duration_pb2.Duration
-    def __init__(self, total: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., decode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode_queue: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., inference: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fan_out: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., merge: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., second_look: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    rerank: _duration_pb2.Duration
+    def __init__(self, total: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., decode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode_queue: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., inference: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fan_out: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., merge: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., rerank: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class BatchSearchRequest(_message.Message):
     __slots__ = ("collection", "queries", "consistency", "session_tokens", "allow_partial", "include_attributes")
@@ -1301,15 +1367,15 @@ class BatchSearchResult(_message.Message):
     def __init__(self, response: _Optional[_Union[SearchResponse, _Mapping]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
 
 class RecommendRequest(_message.Message):
-    __slots__ = ("collection", "likes", "dislikes", "k", "filter", "vector", "diversity", "distinct", "consistency", "session_tokens", "include_attributes")
+    __slots__ = ("collection", "likes", "dislikes", "k", "filter", "field", "diversity", "collapse_duplicates", "consistency", "session_tokens", "include_attributes")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     LIKES_FIELD_NUMBER: _ClassVar[int]
     DISLIKES_FIELD_NUMBER: _ClassVar[int]
     K_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     DIVERSITY_FIELD_NUMBER: _ClassVar[int]
-    DISTINCT_FIELD_NUMBER: _ClassVar[int]
+    COLLAPSE_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
@@ -1318,27 +1384,34 @@ class RecommendRequest(_message.Message):
     dislikes: _containers.RepeatedScalarFieldContainer[str]
     k: int
     filter: Filter
-    vector: str
+    field: str
     diversity: float
-    distinct: bool
+    collapse_duplicates: bool
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_attributes: bool
-    def __init__(self, collection: _Optional[str] = ..., likes: _Optional[_Iterable[str]] = ..., dislikes: _Optional[_Iterable[str]] = ..., k: _Optional[int] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., vector: _Optional[str] = ..., diversity: _Optional[float] = ..., distinct: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_attributes: bool = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., likes: _Optional[_Iterable[str]] = ..., dislikes: _Optional[_Iterable[str]] = ..., k: _Optional[int] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., field: _Optional[str] = ..., diversity: _Optional[float] = ..., collapse_duplicates: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_attributes: bool = ...) -> None: ...
 
 class RecommendResponse(_message.Message):
-    __slots__ = ("hits", "unknown_ids", "vector", "unseen_count", "unknown_attributes")
+    __slots__ = ("hits", "unknown_ids", "field", "missing_counts", "unknown_attributes")
+    class MissingCountsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: int
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[int] = ...) -> None: ...
     HITS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_IDS_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
-    UNSEEN_COUNT_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     unknown_ids: _containers.RepeatedScalarFieldContainer[str]
-    vector: str
-    unseen_count: int
+    field: str
+    missing_counts: _containers.ScalarMap[str, int]
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., vector: _Optional[str] = ..., unseen_count: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., field: _Optional[str] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DrainNodeRequest(_message.Message):
     __slots__ = ("node", "request_id")
@@ -1605,11 +1678,11 @@ class ReplicaStatus(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., reachable: bool = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., image_count: _Optional[int] = ..., digest: _Optional[bytes] = ..., graph_count: _Optional[int] = ..., unindexed_count: _Optional[int] = ..., tombstone_count: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., received_count: _Optional[int] = ..., thumbnail_bytes: _Optional[int] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ("job_id", "collection", "kind", "vector", "state", "done_count", "remaining_count", "skipped_count", "images_per_second", "time_left", "create_time", "end_time", "problem", "session_token")
+    __slots__ = ("job_id", "collection", "kind", "field", "state", "done_count", "remaining_count", "skipped_count", "images_per_second", "time_left", "create_time", "end_time", "last_error", "session_token")
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     DONE_COUNT_FIELD_NUMBER: _ClassVar[int]
     REMAINING_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -1618,12 +1691,12 @@ class Job(_message.Message):
     TIME_LEFT_FIELD_NUMBER: _ClassVar[int]
     CREATE_TIME_FIELD_NUMBER: _ClassVar[int]
     END_TIME_FIELD_NUMBER: _ClassVar[int]
-    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
     job_id: int
     collection: str
     kind: JobKind
-    vector: str
+    field: str
     state: JobState
     done_count: int
     remaining_count: int
@@ -1632,9 +1705,9 @@ class Job(_message.Message):
     time_left: _duration_pb2.Duration
     create_time: _timestamp_pb2.Timestamp
     end_time: _timestamp_pb2.Timestamp
-    problem: str
+    last_error: str
     session_token: SessionToken
-    def __init__(self, job_id: _Optional[int] = ..., collection: _Optional[str] = ..., kind: _Optional[_Union[JobKind, str]] = ..., vector: _Optional[str] = ..., state: _Optional[_Union[JobState, str]] = ..., done_count: _Optional[int] = ..., remaining_count: _Optional[int] = ..., skipped_count: _Optional[int] = ..., images_per_second: _Optional[float] = ..., time_left: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., problem: _Optional[str] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+    def __init__(self, job_id: _Optional[int] = ..., collection: _Optional[str] = ..., kind: _Optional[_Union[JobKind, str]] = ..., field: _Optional[str] = ..., state: _Optional[_Union[JobState, str]] = ..., done_count: _Optional[int] = ..., remaining_count: _Optional[int] = ..., skipped_count: _Optional[int] = ..., images_per_second: _Optional[float] = ..., time_left: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., end_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., last_error: _Optional[str] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class ListJobsRequest(_message.Message):
     __slots__ = ("collection",)
@@ -1753,12 +1826,12 @@ class UploadModelFileResponse(_message.Message):
     def __init__(self, received_bytes: _Optional[int] = ...) -> None: ...
 
 class LoadModelRequest(_message.Message):
-    __slots__ = ("name", "files")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("model", "files")
+    MODEL_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    model: str
     files: _containers.RepeatedCompositeFieldContainer[ModelFile]
-    def __init__(self, name: _Optional[str] = ..., files: _Optional[_Iterable[_Union[ModelFile, _Mapping]]] = ...) -> None: ...
+    def __init__(self, model: _Optional[str] = ..., files: _Optional[_Iterable[_Union[ModelFile, _Mapping]]] = ...) -> None: ...
 
 class LoadModelResponse(_message.Message):
     __slots__ = ("model", "loaded_count", "node_count")
@@ -1771,12 +1844,12 @@ class LoadModelResponse(_message.Message):
     def __init__(self, model: _Optional[_Union[Model, _Mapping]] = ..., loaded_count: _Optional[int] = ..., node_count: _Optional[int] = ...) -> None: ...
 
 class DeleteModelRequest(_message.Message):
-    __slots__ = ("name", "request_id")
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("model", "request_id")
+    MODEL_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
-    name: str
+    model: str
     request_id: str
-    def __init__(self, name: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, model: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class DeleteModelResponse(_message.Message):
     __slots__ = ()
@@ -1836,10 +1909,10 @@ class ListDuplicatesRequest(_message.Message):
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    kind: CopyKind
+    kind: DuplicateKind
     page_size: int
     page_token: str
-    def __init__(self, collection: _Optional[str] = ..., kind: _Optional[_Union[CopyKind, str]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., kind: _Optional[_Union[DuplicateKind, str]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class ListDuplicatesResponse(_message.Message):
     __slots__ = ("groups", "next_page_token", "counts")
@@ -1848,18 +1921,18 @@ class ListDuplicatesResponse(_message.Message):
     COUNTS_FIELD_NUMBER: _ClassVar[int]
     groups: _containers.RepeatedCompositeFieldContainer[DuplicateGroup]
     next_page_token: str
-    counts: _containers.RepeatedCompositeFieldContainer[CopyKindCount]
-    def __init__(self, groups: _Optional[_Iterable[_Union[DuplicateGroup, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., counts: _Optional[_Iterable[_Union[CopyKindCount, _Mapping]]] = ...) -> None: ...
+    counts: _containers.RepeatedCompositeFieldContainer[DuplicateKindCount]
+    def __init__(self, groups: _Optional[_Iterable[_Union[DuplicateGroup, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., counts: _Optional[_Iterable[_Union[DuplicateKindCount, _Mapping]]] = ...) -> None: ...
 
-class CopyKindCount(_message.Message):
+class DuplicateKindCount(_message.Message):
     __slots__ = ("kind", "image_count", "hidden_count")
     KIND_FIELD_NUMBER: _ClassVar[int]
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     HIDDEN_COUNT_FIELD_NUMBER: _ClassVar[int]
-    kind: CopyKind
+    kind: DuplicateKind
     image_count: int
     hidden_count: int
-    def __init__(self, kind: _Optional[_Union[CopyKind, str]] = ..., image_count: _Optional[int] = ..., hidden_count: _Optional[int] = ...) -> None: ...
+    def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., image_count: _Optional[int] = ..., hidden_count: _Optional[int] = ...) -> None: ...
 
 class DecideDuplicatesRequest(_message.Message):
     __slots__ = ("collection", "keep", "hide", "not_duplicates", "reset", "request_id", "show")
@@ -1891,7 +1964,7 @@ class DecideDuplicatesResponse(_message.Message):
     session_token: SessionToken
     def __init__(self, session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
-class SearchCopiesRequest(_message.Message):
+class SearchDuplicatesRequest(_message.Message):
     __slots__ = ("collection", "picture", "image_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     PICTURE_FIELD_NUMBER: _ClassVar[int]
@@ -1901,13 +1974,13 @@ class SearchCopiesRequest(_message.Message):
     image_id: str
     def __init__(self, collection: _Optional[str] = ..., picture: _Optional[bytes] = ..., image_id: _Optional[str] = ...) -> None: ...
 
-class SearchCopiesResponse(_message.Message):
-    __slots__ = ("copies",)
-    COPIES_FIELD_NUMBER: _ClassVar[int]
-    copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
-    def __init__(self, copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
+class SearchDuplicatesResponse(_message.Message):
+    __slots__ = ("duplicates",)
+    DUPLICATES_FIELD_NUMBER: _ClassVar[int]
+    duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
+    def __init__(self, duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ...) -> None: ...
 
-class ListCopiesRequest(_message.Message):
+class CompareCollectionsRequest(_message.Message):
     __slots__ = ("collection", "reference", "page_size", "page_token")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
@@ -1919,32 +1992,32 @@ class ListCopiesRequest(_message.Message):
     page_token: str
     def __init__(self, collection: _Optional[str] = ..., reference: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
 
-class ListCopiesResponse(_message.Message):
+class CompareCollectionsResponse(_message.Message):
     __slots__ = ("images", "next_page_token", "checked_count", "skipped_count")
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     CHECKED_COUNT_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_COUNT_FIELD_NUMBER: _ClassVar[int]
-    images: _containers.RepeatedCompositeFieldContainer[CopiesOfImage]
+    images: _containers.RepeatedCompositeFieldContainer[DuplicatesOfImage]
     next_page_token: str
     checked_count: int
     skipped_count: int
-    def __init__(self, images: _Optional[_Iterable[_Union[CopiesOfImage, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., checked_count: _Optional[int] = ..., skipped_count: _Optional[int] = ...) -> None: ...
+    def __init__(self, images: _Optional[_Iterable[_Union[DuplicatesOfImage, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., checked_count: _Optional[int] = ..., skipped_count: _Optional[int] = ...) -> None: ...
 
-class CopiesOfImage(_message.Message):
-    __slots__ = ("id", "copies")
+class DuplicatesOfImage(_message.Message):
+    __slots__ = ("id", "duplicates")
     ID_FIELD_NUMBER: _ClassVar[int]
-    COPIES_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     id: str
-    copies: _containers.RepeatedCompositeFieldContainer[FoundCopy]
-    def __init__(self, id: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[FoundCopy, _Mapping]]] = ...) -> None: ...
+    duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
+    def __init__(self, id: _Optional[str] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ...) -> None: ...
 
 class Subscription(_message.Message):
-    __slots__ = ("name", "text", "image_id", "vector", "min_score", "filter", "retention", "create_time")
+    __slots__ = ("name", "text", "image_id", "field", "min_score", "filter", "retention", "create_time")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     RETENTION_FIELD_NUMBER: _ClassVar[int]
@@ -1952,56 +2025,56 @@ class Subscription(_message.Message):
     name: str
     text: str
     image_id: str
-    vector: str
+    field: str
     min_score: float
     filter: Filter
     retention: _duration_pb2.Duration
     create_time: _timestamp_pb2.Timestamp
-    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., vector: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., field: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("id", "score", "box", "time", "cursor")
-    ID_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("image_id", "score", "box", "time", "cursor")
+    IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     SCORE_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
-    id: str
+    image_id: str
     score: float
     box: BoundingBox
     time: _timestamp_pb2.Timestamp
     cursor: str
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ...) -> None: ...
+    def __init__(self, image_id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
-    __slots__ = ("collection", "name", "picture", "text", "image_id", "embedding", "box", "vector", "filter", "min_score", "min_relevance", "retention", "request_id")
+    __slots__ = ("collection", "subscription", "picture", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
-    NAME_FIELD_NUMBER: _ClassVar[int]
+    SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     PICTURE_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
-    VECTOR_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     MIN_SCORE_FIELD_NUMBER: _ClassVar[int]
     MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     RETENTION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    name: str
+    subscription: str
     picture: bytes
     text: str
     image_id: str
     embedding: Embedding
     box: BoundingBox
-    vector: str
+    field: str
     filter: Filter
     min_score: float
     min_relevance: float
     retention: _duration_pb2.Duration
     request_id: str
-    def __init__(self, collection: _Optional[str] = ..., name: _Optional[str] = ..., picture: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., vector: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., picture: _Optional[bytes] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., field: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., min_score: _Optional[float] = ..., min_relevance: _Optional[float] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription",)

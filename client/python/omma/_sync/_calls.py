@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from omma import _filters
-from omma._filters import Where
+from omma._filters import Filter
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._thumbnails import Thumbnails
@@ -32,7 +32,7 @@ class CollectionCalls:
         self._thumbnails = Thumbnails(connection.settings, name)
 
     def _info(self) -> CollectionInfo:
-        request = pb.GetCollectionRequest(name=self.name)
+        request = pb.GetCollectionRequest(collection=self.name)
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
@@ -58,8 +58,8 @@ class CollectionCalls:
         request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
         return self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
 
-    def _delete_matching(self, where: Where) -> int:
-        condition = _filters.to_filter(where)
+    def _delete_matching(self, filter: Filter) -> int:
+        condition = _filters.to_filter(filter)
         counts = self._count(condition)
         warn_about_unknown(counts.unknown_attributes, stacklevel=4)
         matching = counts.image_count

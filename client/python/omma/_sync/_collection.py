@@ -10,18 +10,18 @@ from collections.abc import Iterator, Iterable, Mapping
 from typing import Any
 
 from omma import _filters, _queries
-from omma._filters import Where
+from omma._filters import Filter
 from omma._pictures import Picture
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
-from omma._queries import Models, Order, Part, Query
+from omma._queries import Fields, Order, Query, Term
 from omma._settings import new_request_id
 from omma._values import check_ids, check_number, check_text
 from omma._sync._batches import answers
 from omma._sync._calls import warn_about_unknown
 from omma._sync._duplicates import Duplicates
+from omma._sync._fields import CollectionFields
 from omma._sync._learning import CollectionLearning
-from omma._sync._models import CollectionModels
 from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import NotFoundError
@@ -32,16 +32,17 @@ _PAGE_SIZE = 250
 _MAX_PAGE_SIZE = 1000
 
 
-class Collection(CollectionWrites, CollectionModels, CollectionLearning):
+class Collection(CollectionWrites, CollectionFields, CollectionLearning):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
     width, 3). A list or a one-dimensional array of floats is an embedding.
 
-    `where` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See `Where`.
+    `filter` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See
+    `Filter`.
 
-    `CollectionWrites` has the methods that store and delete images, `CollectionModels` those that add and drop models and
-    regions, and `CollectionLearning` has `learn` and `recommend`.
+    `CollectionWrites` has the methods that store and delete images, `CollectionFields` those that add and drop models,
+    regions and other fields, and `CollectionLearning` has `learn` and `recommend`.
     """
 
     def __repr__(self) -> str:
@@ -66,16 +67,16 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         *,
         expiry_attribute: str | None = None,
         picture_url: str | None = None,
-        default_model: str | None = None,
-        keep_places: bool = False,
+        default_field: str | None = None,
+        keep_gps: bool = False,
     ) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
-        removes it. `default_model` is the one that searches use unless they name others. `keep_places` cannot be undone.
+        removes it. `default_field` is the one that searches use unless they name others. `keep_gps` cannot be undone.
         """
         request = pb.UpdateCollectionRequest(
-            name=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url, default_vector=default_model
+            collection=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url, default_field=default_field
         )
-        request.request_id, request.keep_places = new_request_id(), keep_places
+        request.request_id, request.keep_gps = new_request_id(), keep_gps
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
@@ -84,52 +85,53 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         picture: Picture | None = None,
         /,
         *,
-        like: str | None = None,
+        image_id: str | None = None,
         text: str | None = None,
         embedding: Any = None,
         box: Iterable[float] | None = None,
         more: Iterable[str] = (),
         less: Iterable[str] = (),
-        parts: Iterable[Part | Mapping[str, Any]] = (),
-        model: Models | None = None,
+        terms: Iterable[Term | Mapping[str, Any]] = (),
+        fields: Fields | None = None,
         k: int = 10,
-        where: Where | None = None,
+        filter: Filter | None = None,
         min_score: float | None = None,
         min_relevance: float | None = None,
         group_by: str | None = None,
         group_size: int = 1,
-        distinct: bool = False,
+        collapse_duplicates: bool = False,
         diversity: float | None = None,
-        hidden: bool = False,
+        include_hidden: bool = False,
         without_regions: bool = False,
         accuracy: float | None = None,
         partial: bool = False,
     ) -> Hits:
         """Returns the `k` most similar images that satisfy the filter, best first.
 
-        The query can combine up to 16 parts:
+        The query can combine up to 16 terms:
 
         - `picture`: a picture or an embedding;
-        - `like`: the id of a stored image, which is not returned itself;
+        - `image_id`: the id of a stored image, which is not returned itself;
         - `text`: words, such as `a red bicycle`;
         - `embedding`: an embedding;
         - `more`, `less`: ids of stored images that the hits should be similar to, or not. `less` has half the weight;
-        - `parts`: any of these with weights, such as `[{"like": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
+        - `terms`: any of these with weights, such as `[{"image_id": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
 
         Options:
 
-        - `box`: search for only this part of `picture` or `like`: (left, top, width, height) in fractions from 0 to 1, such
-          as a `Hit.box`.
-        - `model`: such as `"siglip2"`, or `{"siglip2": 1, "dinov2-small": 0.5}` for one ranking by several. Default: the
-          collection's default model; for words one that takes words; for an embedding the one it was created with.
+        - `box`: search for only this part of `picture` or `image_id`: (left, top, width, height) in fractions from 0 to 1,
+          such as a `Hit.box`.
+        - `fields`: such as `"siglip2"`, or `{"siglip2": 1, "dinov2-small": 0.5}` for one ranking by several. Default: the
+          collection's default field; for words one that takes words; for an embedding the one it was created with.
         - `k`: 1 to 1000.
-        - `where`: a filter. See `Collection`.
+        - `filter`: a filter. See `Collection`.
         - `min_score`: the lowest score to return, from -1 to 1.
         - `min_relevance`: the lowest relevance to return, from 0 to 1. With 0.5, only images that really match remain.
         - `group_by`: an attribute. At most `group_size` hits are returned for each of its values, such as one per product.
-        - `distinct`: only the best hit of each group that `duplicates.find` has found. Not together with `group_by`.
+        - `collapse_duplicates`: only the best hit of each group that `duplicates.find` has found. Not together with
+          `group_by`.
         - `diversity`: prefer hits that differ from each other, 0 to 1. With 0.5, that counts as much as their scores.
-        - `hidden`: also find images that `duplicates.hide` has hidden.
+        - `include_hidden`: also find images that `duplicates.hide` has hidden.
         - `without_regions`: compare only whole images, even if the collection has regions.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
@@ -138,10 +140,15 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does not
         support text, or is not calibrated for `min_relevance`.
         """
-        target = {"picture": picture, "like": like, "text": text, "embedding": embedding, "more": more, "less": less}
-        options = {"parts": parts, "model": model, "k": k, "where": where, "accuracy": accuracy, "diversity": diversity}
+        target = {"picture": picture, "image_id": image_id, "text": text, "embedding": embedding, "more": more, "less": less}
+        options = {"terms": terms, "fields": fields, "k": k, "filter": filter, "accuracy": accuracy, "diversity": diversity}
         least = {"min_score": min_score, "min_relevance": min_relevance}
-        grouping = {"group_by": group_by, "group_size": group_size, "distinct": distinct, "hidden": hidden}
+        grouping = {
+            "group_by": group_by,
+            "group_size": group_size,
+            "collapse_duplicates": collapse_duplicates,
+            "include_hidden": include_hidden,
+        }
         regions = {"box": box, "without_regions": without_regions}
         # Reading and encoding a picture would hold up other tasks.
         query = _queries.create_query(target | options | least | grouping | regions)
@@ -160,20 +167,20 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         self,
         queries: Iterable[Query | Mapping[str, Any]],
         *,
-        model: Models | None = None,
+        fields: Fields | None = None,
         k: int = 10,
-        where: Where | None = None,
+        filter: Filter | None = None,
         min_score: float | None = None,
         min_relevance: float | None = None,
         without_regions: bool = False,
         partial: bool = False,
     ) -> builtins.list[Hits]:
-        """Answers many queries, such as `[{"like": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in the
-        same order. This is faster than single searches. Raises the error of the first query that fails.
+        """Answers many queries, such as `[{"image_id": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in
+        the same order. This is faster than single searches. Raises the error of the first query that fails.
 
         A query can have all options of `search`. Those that are passed here apply to queries without their own.
         """
-        defaults = {"model": model, "k": k, "where": where, "min_score": min_score, "min_relevance": min_relevance}
+        defaults = {"fields": fields, "k": k, "filter": filter, "min_score": min_score, "min_relevance": min_relevance}
         defaults["without_regions"] = without_regions
         all_queries = (_queries.create_query(query, defaults) for query in queries)
         options = {"allow_partial": partial, "include_attributes": True, **self._read_options()}
@@ -188,21 +195,21 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
             warnings.warn(unknown_words_message(words), stacklevel=2)
         return results
 
-    def get(self, id: str, *, embedding: bool = False, thumbnail: bool = False) -> Image:
-        """Returns an image, on request with its embedding and thumbnail. Raises NotFoundError if it does not exist."""
-        fields = {"include_embedding": embedding, "include_thumbnail": thumbnail, **self._read_options()}
+    def get(self, id: str, *, embeddings: bool = False, thumbnail: bool = False) -> Image:
+        """Returns an image, on request with its embeddings and thumbnail. Raises NotFoundError if it does not exist."""
+        fields = {"include_embeddings": embeddings, "include_thumbnail": thumbnail, **self._read_options()}
         request = pb.GetImageRequest(collection=self.name, id=check_text("the id", id), **fields)
         response = self._connection.call("ImageService/GetImage", request, pb.GetImageResponse)
         return Image._from_proto(response.image)
 
-    def get_many(self, ids: Iterable[str], *, embedding: bool = False, thumbnail: bool = False) -> Images:
+    def get_many(self, ids: Iterable[str], *, embeddings: bool = False, thumbnail: bool = False) -> Images:
         """Returns the images that exist, in the order of `ids`. There is no limit on the number of ids."""
         all_ids, images = check_ids(ids), Images(thumbnails=self._thumbnails)
         for begin in range(0, len(all_ids), _PAGE_SIZE):
             request = pb.BatchGetImagesRequest(
                 collection=self.name,
                 ids=all_ids[begin : begin + _PAGE_SIZE],
-                include_embedding=embedding,
+                include_embeddings=embeddings,
                 include_thumbnail=thumbnail,
                 **self._read_options(),
             )
@@ -222,12 +229,12 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
 
     def list(
         self,
-        where: Where | None = None,
+        filter: Filter | None = None,
         *,
         prefix: str = "",
         order_by: str | None = None,
         order: Order | None = None,
-        embedding: bool = False,
+        embeddings: bool = False,
         thumbnail: bool = False,
     ) -> Iterator[Image]:
         """Yields all images that satisfy the filter, and loads them page by page.
@@ -240,13 +247,13 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         next_page = ""
         while True:
             images = self.page(
-                where,
+                filter,
                 size=_PAGE_SIZE,
                 after=next_page,
                 prefix=prefix,
                 order_by=order_by,
                 order=order,
-                embedding=embedding,
+                embeddings=embeddings,
                 thumbnail=thumbnail,
             )
             for image in images:
@@ -256,14 +263,14 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
 
     def page(
         self,
-        where: Where | None = None,
+        filter: Filter | None = None,
         *,
         size: int = 50,
         after: str = "",
         prefix: str = "",
         order_by: str | None = None,
         order: Order | None = None,
-        embedding: bool = False,
+        embeddings: bool = False,
         thumbnail: bool = False,
     ) -> Images:
         """Returns one page of `list`, for example for a web page.
@@ -273,48 +280,49 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
         """
         request = pb.ListImagesRequest(
             collection=self.name,
-            filter=_filters.to_filter(where),
+            filter=_filters.to_filter(filter),
             id_prefix=prefix,
             order=_queries.image_order(order_by, order),
             page_size=check_number("size", size, _MAX_PAGE_SIZE),
             page_token=after,
-            include_embedding=embedding,
+            include_embeddings=embeddings,
             include_thumbnail=thumbnail,
             **self._read_options(),
         )
         response = self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
         # `count` warns of misspelled attributes in the filter.
-        if not (response.images or after) and (where or order_by) and self.count(where) and order_by and not prefix:
+        if not (response.images or after) and (filter or order_by) and self.count(filter) and order_by and not prefix:
             warnings.warn(f"no image has a number or time {request.order.attribute!r} to order by", stacklevel=2)
         images = Images((Image._from_proto(image) for image in response.images), self._thumbnails)
         images.next_page = response.next_page_token
         return images
 
     def to_parquet(
-        self, path: str | os.PathLike[str], where: Where | None = None, *, progress: bool | None = None
+        self, path: str | os.PathLike[str], filter: Filter | None = None, *, progress: bool | None = None
     ) -> int:
         """Writes the images that satisfy the filter to a file that `ingest` reads. Returns their number. Requires pyarrow.
 
-        The columns are `id`, `embedding` and `embeddings` (a struct) as in `Image`, and the attributes, including those of
-        the pictures' files. What an image lacks is null. An attribute that is named like one of the first is in a column
-        such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of them, and
-        `ingest` restores them. Thumbnails, regions, learned models, colours and duplicates are left out: `omma backup` keeps
-        everything.
+        The columns are `id`, `embedding` for the first field and `embeddings` (a struct) for others, and the attributes,
+        including those of the pictures' files. What an image lacks is null. An attribute that is named like one of the first
+        is in a column such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of
+        them, and `ingest` restores them. Thumbnails, regions, learned models, colours and duplicates are left out: `omma
+        backup` keeps everything.
 
         Memory stays constant; the disk needs about twice the file's size meanwhile. The file appears, or replaces an older
         one, only when it is complete.
         """
         from omma._export import export_to
 
-        request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(where), **self._read_options())
-        request.page_size, request.include_embedding = _MAX_PAGE_SIZE, True
-        learned = {model.name for model in (self._info()).models.values() if model.learned_from}
+        request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(filter), **self._read_options())
+        request.page_size, request.include_embeddings = _MAX_PAGE_SIZE, True
+        info = self._info()
+        learned = {field.name for field in info.fields.values() if field.source == "projection"}
         line = ProgressLine(progress)
         try:
             with export_to(path) as export:
                 while True:
                     page = self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
-                    export.add(page, learned)
+                    export.add(page, info.embedding_field, learned)
                     line.show(f"{export.count:,} images")
                     if not page.next_page_token:
                         break
@@ -328,13 +336,13 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
             warnings.warn(message, stacklevel=2)
         return export.count
 
-    def count(self, where: Where | None = None) -> int:
+    def count(self, filter: Filter | None = None) -> int:
         """Returns the number of images that satisfy the filter, or of all images."""
-        counts = self._count(_filters.to_filter(where))
+        counts = self._count(_filters.to_filter(filter))
         warn_about_unknown(counts.unknown_attributes)
         return counts.image_count
 
-    def facet(self, attribute: str, *, where: Where | None = None, limit: int = 100) -> Facet:
+    def facet(self, attribute: str, *, filter: Filter | None = None, limit: int = 100) -> Facet:
         """Counts the values of an attribute. Returns pairs such as `[("red", 12), ("blue", 3)]`, the most frequent value
         first.
 
@@ -342,7 +350,7 @@ class Collection(CollectionWrites, CollectionModels, CollectionLearning):
 
         Each text of a list counts as a value.
         """
-        counts = self._count(_filters.to_filter(where), attributes=[attribute], max_values=limit)
+        counts = self._count(_filters.to_filter(filter), attributes=[attribute], max_values=limit)
         facet = Facet._from_proto(counts.attributes[0])
         if not facet:
             self._check_exists(attribute)

@@ -7,16 +7,16 @@ import warnings
 from collections.abc import Iterator, Iterable
 from typing import Any
 
-from omma._copies import counts_from_proto, kind_to_proto
 from omma._pictures import Picture, to_content
 from omma._proto import api_pb2 as pb
+from omma._relations import counts_from_proto, kind_to_proto
 from omma._settings import new_request_id
 from omma._values import check_text, flatten_ids
 from omma._sync._calls import CollectionCalls
 from omma._sync._connection import Connection
 from omma._sync._jobs import Jobs
 from omma.errors import invalid_argument
-from omma.results import Copy, CopyKind, DuplicateCount, DuplicateGroup, Job
+from omma.results import Duplicate, DuplicateCount, DuplicateGroup, DuplicateKind, Job
 
 _MAX_DECIDED_IDS = 1000
 # Groups, and images that are looked for, per call. 0 is the server's default.
@@ -24,8 +24,8 @@ _PAGE_SIZE = 0
 
 
 class Duplicates:
-    """The duplicates of a collection: `Collection.duplicates`. The index names candidates, and a second look at their
-    thumbnails decides: see `CopyKind`. Of images without thumbnails, only identical ones are found. Nothing is deleted.
+    """The duplicates of a collection: `Collection.duplicates`. The index names candidates, and a comparison of their
+    thumbnails decides: see `DuplicateKind`. Of images without thumbnails, only identical ones are found. Nothing is deleted.
 
     The methods that decide take ids, or lists of them. A decision lasts until it is reset, or the image gets another
     picture. They raise NotFoundError if an image does not exist; of more than 1000, earlier ones may be decided by then.
@@ -46,7 +46,7 @@ class Duplicates:
         job = Job._from_proto(response.job)
         return Jobs(self._connection).wait(job, progress=progress) if wait else job
 
-    def groups(self, kind: CopyKind | None = None) -> Iterator[DuplicateGroup]:
+    def groups(self, kind: DuplicateKind | None = None) -> Iterator[DuplicateGroup]:
         """Yields the groups that the latest `find` has found, in the order of their ids, and loads them page by page.
 
         - `kind`: only groups with an image of this kind. Default: all but those that only have other shots.
@@ -60,8 +60,8 @@ class Duplicates:
                 return
             request.page_token = response.next_page_token
 
-    def counts(self) -> dict[CopyKind, DuplicateCount]:
-        """Counts the images of all groups by their kinds, without the centres."""
+    def counts(self) -> dict[DuplicateKind, DuplicateCount]:
+        """Counts the images of all groups by their kinds, without the representatives."""
         return counts_from_proto(self._list(pb.ListDuplicatesRequest(collection=self._collection, page_size=1)))
 
     def keep(self, *ids: str | Iterable[str]) -> None:
@@ -69,14 +69,14 @@ class Duplicates:
         self._decide_each("keep", ids)
 
     def hide(self, *ids: str | Iterable[str]) -> None:
-        """Leaves these images out of searches, unless they have `hidden=True`. They must be in groups, and are still listed
-        and counted. The next `find` shows an image again if it is in no group, or if all of its group are hidden.
+        """Leaves these images out of searches, unless they have `include_hidden=True`. They must be in groups, and are still
+        listed and counted. The next `find` shows an image again if it is in no group, or if all of its group are hidden.
         """
         self._decide_each("hide", ids)
 
     def not_duplicates(self, *ids: str | Iterable[str]) -> None:
         """Says that these 2 to 1000 images are no duplicates of each other: they are never in one group again. All but a
-        centre leave their groups at once, and none is hidden.
+        representative leave their groups at once, and none is hidden.
         """
         self._decide(not_duplicates=[pb.ImageIds(ids=dict.fromkeys(flatten_ids(ids)))])
 
@@ -88,34 +88,34 @@ class Duplicates:
         """Forgets all decisions about these images. Those that had left a group come back with the next `find`."""
         self._decide_each("reset", ids)
 
-    def copies_of(self, picture: Picture | None = None, /, *, id: str | None = None) -> list[Copy]:
+    def search(self, picture: Picture | None = None, /, *, image_id: str | None = None) -> list[Duplicate]:
         """Returns up to 16 stored copies and other shots of one picture, the closest first, hidden ones too. Needs no
         `find`, and stores nothing.
 
         - `picture`: a picture, but no embedding; or
-        - `id`: that of a stored image, which is not returned itself. Raises NotFoundError if it does not exist.
+        - `image_id`: that of a stored image, which is not returned itself. Raises NotFoundError if it does not exist.
         """
-        if (picture is None) == (id is None):
-            raise invalid_argument("pass either a picture, or id= of a stored image")
-        request = pb.SearchCopiesRequest(collection=self._collection)
-        if id is not None:
-            request.image_id = check_text("id=", id)
+        if (picture is None) == (image_id is None):
+            raise invalid_argument("pass either a picture, or image_id= of a stored image")
+        request = pb.SearchDuplicatesRequest(collection=self._collection)
+        if image_id is not None:
+            request.image_id = check_text("image_id=", image_id)
         # Reading and encoding a picture would hold up other tasks.
         elif isinstance(content := to_content(picture), bytes):
             request.picture = content
         else:
             raise invalid_argument("an embedding cannot be looked at: pass a picture, or search with min_score=")
-        response = self._connection.call("DuplicateService/SearchCopies", request, pb.SearchCopiesResponse)
-        return [Copy._from_proto(copy) for copy in response.copies]
+        response = self._connection.call("DuplicateService/SearchDuplicates", request, pb.SearchDuplicatesResponse)
+        return [Duplicate._from_proto(copy) for copy in response.duplicates]
 
-    def copies_in(self, reference: CollectionCalls | str) -> CopiesIn:
+    def compare(self, reference: CollectionCalls | str) -> Comparison:
         """Looks for the images of this collection in another one, such as a test set in a training set, while you iterate
         over the result. Needs no `find`, and stores nothing.
 
         - `reference`: a `Collection` of the same cluster, or its name. It may have other models.
         """
         name = reference.name if isinstance(reference, CollectionCalls) else check_text("the other collection", reference)
-        return CopiesIn(self._connection, self._collection, name)
+        return Comparison(self._connection, self._collection, name)
 
     def _list(self, request: pb.ListDuplicatesRequest) -> pb.ListDuplicatesResponse:
         return self._connection.call("DuplicateService/ListDuplicates", request, pb.ListDuplicatesResponse)
@@ -131,8 +131,8 @@ class Duplicates:
         self._connection.session.record(response.session_token)
 
 
-class CopiesIn:
-    """The result of `Duplicates.copies_in`. Iterating over it yields `(id, copies)` for each image that has copies or other
+class Comparison:
+    """The result of `Duplicates.compare`. Iterating over it yields `(id, copies)` for each image that has copies or other
     shots in the other collection, in the order of the ids. Warns at the end if images had no thumbnail.
     """
 
@@ -147,14 +147,16 @@ class CopiesIn:
     def __repr__(self) -> str:
         return f"<copies of {self._collection} in {self._reference}: {self.checked:,} checked, {self.skipped:,} skipped>"
 
-    def __iter__(self) -> Iterator[tuple[str, list[Copy]]]:
-        request = pb.ListCopiesRequest(collection=self._collection, reference=self._reference, page_size=_PAGE_SIZE)
+    def __iter__(self) -> Iterator[tuple[str, list[Duplicate]]]:
+        request = pb.CompareCollectionsRequest(collection=self._collection, reference=self._reference, page_size=_PAGE_SIZE)
         self.checked = self.skipped = 0
         while True:
-            response = self._connection.call("DuplicateService/ListCopies", request, pb.ListCopiesResponse)
+            response = self._connection.call(
+                "DuplicateService/CompareCollections", request, pb.CompareCollectionsResponse
+            )
             self.checked, self.skipped = self.checked + response.checked_count, self.skipped + response.skipped_count
             for image in response.images:
-                yield image.id, [Copy._from_proto(copy) for copy in image.copies]
+                yield image.id, [Duplicate._from_proto(copy) for copy in image.duplicates]
             if not response.next_page_token:
                 break
             request.page_token = response.next_page_token

@@ -18,7 +18,7 @@ _WAKE_TIME = 10
 
 
 class Jobs:
-    """The jobs of a cluster: `Client.jobs`. `add_model`, `delete(where=…)` and `duplicates.find` start them. A job runs at
+    """The jobs of a cluster: `Client.jobs`. `add_model`, `delete(filter=…)` and `duplicates.find` start them. A job runs at
     a lower priority than requests, and goes on after any failure, whether or not a program waits for it.
 
     The methods take a `Job` or its id. They raise NotFoundError if the job does not exist, or ended long ago.
@@ -64,14 +64,14 @@ class Jobs:
             line.clear()
 
     def _is_up_to_date(self, job: Job) -> bool:
-        """Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its vector."""
-        request = pb.GetCollectionRequest(name=job.collection)
+        """Whether a waiting job has noticed the latest writes: only the images that it has skipped lack its field."""
+        request = pb.GetCollectionRequest(collection=job.collection)
         response = self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         collection = response.collection
-        for vector in collection.vectors:
-            if vector.name == job.model:
-                lacking = max(collection.image_count - vector.image_count, 0)
-                return lacking == job.skipped and (lacking > 0 or vector.state == pb.VECTOR_STATE_READY)
+        for field in collection.fields:
+            if field.name == job.field:
+                lacking = max(collection.image_count - field.image_count, 0)
+                return lacking == job.skipped and (lacking > 0 or field.state == pb.FIELD_STATE_READY)
         return True
 
     def pause(self, job: Job | int) -> Job:

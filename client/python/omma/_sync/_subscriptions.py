@@ -9,7 +9,7 @@ from collections.abc import Iterator, Iterable
 from datetime import timedelta
 
 from omma._boxes import to_box
-from omma._filters import Where, to_filter
+from omma._filters import Filter, to_filter
 from omma._pictures import Picture, to_content
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
@@ -36,17 +36,17 @@ class Subscriptions:
         picture: Picture | None = None,
         /,
         *,
-        like: str = "",
+        image_id: str = "",
         text: str = "",
         box: Iterable[float] | None = None,
-        model: str = "",
-        where: Where | None = None,
+        field: str = "",
+        filter: Filter | None = None,
         min_score: float | None = None,
         min_relevance: float | None = None,
         keep: timedelta = timedelta(days=7),
     ) -> Subscription:
-        """Watches for one of `picture` (or an embedding), `like` and `text` from now on. The options are those of `search`.
-        Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5.
+        """Watches for one of `picture` (or an embedding), `image_id` and `text` from now on. The options are those of
+        `search`. Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5.
 
         - `name`: as that of a collection. Raises AlreadyExistsError if it is taken.
         - `keep`: how long events are kept, from a second to 90 days.
@@ -55,12 +55,12 @@ class Subscriptions:
             raise invalid_argument(f"keep= must be a timedelta, not {keep!r:.60}")
         request = pb.CreateSubscriptionRequest(
             collection=self._collection,
-            name=check_text("the name", name),
+            subscription=check_text("the name", name),
             text=check_text("text=", text),
-            image_id=check_text("like=", like),
+            image_id=check_text("image_id=", image_id),
             box=None if box is None else to_box(box),
-            vector=check_text("model=", model),
-            filter=to_filter(where),
+            field=check_text("field=", field),
+            filter=to_filter(filter),
             min_score=min_score,
             min_relevance=min_relevance,
             request_id=new_request_id(),

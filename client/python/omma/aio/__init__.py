@@ -7,25 +7,25 @@ async with omma.aio.connect() as db:
 ```
 
 All functions and methods have the same names and arguments as in `omma`. Use `async for` with `photos.list()`,
-`subscriptions.events(…)`, `duplicates.groups()` and `duplicates.copies_in(…)`. `ingest` runs in a separate thread.
+`subscriptions.events(…)`, `duplicates.groups()` and `duplicates.compare(…)`. `ingest` runs in a separate thread.
 """
 
 from omma.aio._client import Client, connect, local
 from omma.aio._collection import Collection
-from omma.aio._duplicates import CopiesIn, Duplicates
+from omma.aio._duplicates import Comparison, Duplicates
+from omma.aio._fields import CollectionFields
 from omma.aio._jobs import Jobs
 from omma.aio._learning import CollectionLearning
-from omma.aio._models import CollectionModels
 from omma.aio._subscriptions import Subscriptions
 from omma.aio._writes import CollectionWrites
 
 __all__ = [
     "Client",
     "Collection",
+    "CollectionFields",
     "CollectionLearning",
-    "CollectionModels",
     "CollectionWrites",
-    "CopiesIn",
+    "Comparison",
     "Duplicates",
     "Jobs",
     "Subscriptions",

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from omma import _filters
-from omma._filters import Where
+from omma._filters import Filter
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
 from omma._thumbnails import Thumbnails
@@ -31,7 +31,7 @@ class CollectionCalls:
         self._thumbnails = Thumbnails(connection.settings, name)
 
     async def _info(self) -> CollectionInfo:
-        request = pb.GetCollectionRequest(name=self.name)
+        request = pb.GetCollectionRequest(collection=self.name)
         response = await self._connection.call("CollectionService/GetCollection", request, pb.GetCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 
@@ -57,8 +57,8 @@ class CollectionCalls:
         request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
         return await self._connection.call("ImageService/CountImages", request, pb.CountImagesResponse)
 
-    async def _delete_matching(self, where: Where) -> int:
-        condition = _filters.to_filter(where)
+    async def _delete_matching(self, filter: Filter) -> int:
+        condition = _filters.to_filter(filter)
         counts = await self._count(condition)
         warn_about_unknown(counts.unknown_attributes, stacklevel=4)
         matching = counts.image_count

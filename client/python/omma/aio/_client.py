@@ -18,8 +18,8 @@ from omma._starting import starting
 from omma._values import MAX_DIMENSION, check_number, check_text
 from omma.aio._collection import Collection
 from omma.aio._connection import Connection
+from omma.aio._fields import provide
 from omma.aio._jobs import Jobs
-from omma.aio._models import list_models, provide
 from omma.errors import (
     CONNECTION_FAILED,
     AccessError,
@@ -146,7 +146,7 @@ class Client:
         dimension: int | None = None,
         vector_space: str | None = None,
         thumbnails: bool = True,
-        keep_places: bool = False,
+        keep_gps: bool = False,
         picture_url: str = "",
         expiry_attribute: str = "",
         quantization: Quantization | None = None,
@@ -155,13 +155,13 @@ class Client:
 
         - `name`: 1 to 64 of a-z, 0-9, `-` and `_`.
         - `create`: create the collection if it does not exist. The following options only apply to new collections.
-        - `models`: up to 8, as `CollectionModels.add_model` takes them. The first is the default. Without them, the
+        - `models`: up to 8, as `CollectionFields.add_model` takes them. The first is the default. Without them, the
           collection has the model that the server was started with.
-        - `regions`: also find things inside pictures: see `CollectionModels.add_regions`.
+        - `regions`: also find things inside pictures: see `CollectionFields.add_regions`.
         - `dimension`: for your own embeddings: their number of floats, 1 to 8192. Default: a collection for pictures.
         - `vector_space`: a name for the model of your own embeddings.
         - `thumbnails`: whether to keep a thumbnail of each picture, about 14 KB.
-        - `keep_places`: whether to keep where pictures were taken, for `where="place within 5 km of (48.14, 11.58)"`.
+        - `keep_gps`: whether to keep where pictures were taken, for `filter="place within 5 km of (48.14, 11.58)"`.
         - `picture_url`: where the original pictures are, such as `https://example.com/{id}`.
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on, and
           deleted soon after. Images without the attribute do not expire.
@@ -175,7 +175,7 @@ class Client:
         if isinstance(models, (str, os.PathLike)):
             raise invalid_argument(f"models= must be a list: [{models!r}]")
         if dimension is not None and models:
-            raise invalid_argument("pass either models= or dimension=; add_own_model(…) adds your own later")
+            raise invalid_argument("pass either models= or dimension=; add_field(…) adds your own later")
         if dimension is not None and regions:
             raise invalid_argument("pass either regions= or dimension=; regions need a model that Omma runs")
         if dimension is not None:
@@ -187,17 +187,15 @@ class Client:
             info = await collection.info()
         except NotFoundError:
             space = pb.VectorSpace(id=vector_space or "custom", dimension=dimension) if dimension else None
-            vectors = [pb.NewVector(model=await provide(self._connection, model, None)) for model in models]
-            if regions:
-                vectors = vectors or [pb.NewVector(model=(await list_models(self._connection)).default_model)]
-                vectors.append(pb.NewVector(regions=True))
+            fields = [pb.Field(model=await provide(self._connection, model, None)) for model in models]
+            fields += [pb.Field(source="regions")] if regions else []
             request = pb.CreateCollectionRequest(
-                name=name,
+                collection=name,
                 vector_space=space,
-                vectors=vectors,
+                fields=fields,
                 request_id=new_request_id(),
                 without_thumbnails=not thumbnails,
-                keep_places=keep_places,
+                keep_gps=keep_gps,
                 picture_url=picture_url,
                 expiry_attribute=expiry_attribute,
                 quantization=QUANTIZATIONS[quantization] if quantization else None,
@@ -208,7 +206,7 @@ class Client:
             except AlreadyExistsError:
                 # Another client created it in the meantime.
                 info = await collection.info()
-        if dimension not in (None, *(model.dimension for model in info.models.values())):
+        if dimension not in (None, *(model.dimension for model in info.fields.values())):
             raise invalid_argument(f"the collection {name} exists with dimension {info.dimension}, not {dimension}")
         return collection
 
@@ -225,20 +223,20 @@ class Client:
 
     async def delete_collection(self, name: str) -> None:
         """Deletes a collection and all its images. Raises NotFoundError if it does not exist."""
-        request = pb.DeleteCollectionRequest(name=name, request_id=new_request_id())
+        request = pb.DeleteCollectionRequest(collection=name, request_id=new_request_id())
         await self._connection.call("CollectionService/DeleteCollection", request, pb.DeleteCollectionResponse)
 
     async def set_alias(self, name: str, collection: str) -> str | None:
         """Gives a collection another name, or switches that name to another collection in one step. `collection(name)`
         accepts such names, too. Returns the collection that had the name before.
         """
-        request = pb.SetAliasRequest(name=name, collection=collection, request_id=new_request_id())
+        request = pb.SetAliasRequest(alias=name, collection=collection, request_id=new_request_id())
         response = await self._connection.call("CollectionService/SetAlias", request, pb.SetAliasResponse)
         return response.previous_collection or None
 
     async def get_alias(self, name: str) -> str:
         """Returns the name of the collection that has an alias. Raises NotFoundError if there is no such alias."""
-        request = pb.GetAliasRequest(name=name)
+        request = pb.GetAliasRequest(alias=name)
         return (await self._connection.call("CollectionService/GetAlias", request, pb.GetAliasResponse)).alias.collection
 
     async def aliases(self) -> dict[str, str]:
@@ -249,7 +247,7 @@ class Client:
 
     async def delete_alias(self, name: str) -> None:
         """Deletes an alias. The collection stays."""
-        request = pb.DeleteAliasRequest(name=name, request_id=new_request_id())
+        request = pb.DeleteAliasRequest(alias=name, request_id=new_request_id())
         await self._connection.call("CollectionService/DeleteAlias", request, pb.DeleteAliasResponse)
 
     async def status(self) -> Status:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, overload
 
 from omma import _ingest
-from omma._filters import Where
+from omma._filters import Filter
 from omma._pictures import Picture, new_image
 from omma._proto import api_pb2 as pb
 from omma._settings import new_request_id
@@ -31,7 +31,7 @@ class CollectionWrites(CollectionCalls):
         attributes: Mapping[str, Any] | None = None,
         /,
         *,
-        find_copies: Literal[True],
+        find_duplicates: Literal[True],
         **more: Any,
     ) -> PutResult: ...
     @overload
@@ -42,7 +42,7 @@ class CollectionWrites(CollectionCalls):
         attributes: Mapping[str, Any] | None = None,
         /,
         *,
-        find_copies: bool,
+        find_duplicates: bool,
         **more: Any,
     ) -> Effect | PutResult: ...
     @overload
@@ -56,7 +56,7 @@ class CollectionWrites(CollectionCalls):
         attributes: Mapping[str, Any] | None = None,
         /,
         *,
-        find_copies: bool = False,
+        find_duplicates: bool = False,
         **more: Any,
     ) -> Effect | PutResult:
         """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
@@ -68,16 +68,16 @@ class CollectionWrites(CollectionCalls):
         - `embeddings={"mine": [0.1, …]}`: those of models that you run yourself. With them, `picture` may be None.
         - `boxes=[(left, top, width, height), …]`: up to 16 things in the picture, in fractions from 0 to 1. They are its
           regions in place of a grid, and stay while the picture does. The collection must have regions.
-        - `find_copies`: also ask whether the picture is here already. It is stored either way.
+        - `find_duplicates`: also ask whether the picture is here already. It is stored either way.
 
-        Returns `created`, `replaced` or `unchanged`; with `find_copies`, a `PutResult` with that and the copies. Raises
+        Returns `created`, `replaced` or `unchanged`; with `find_duplicates`, a `PutResult` with that and the copies. Raises
         InvalidArgumentError if the picture cannot be decoded.
         """
         # Reading and encoding a picture would hold up other tasks.
         image = await to_thread(new_image, id, picture, attributes, more)
-        image.find_copies = find_copies
+        image.find_duplicates = find_duplicates
         result = await self._put(image)
-        return result if find_copies else result.effect
+        return result if find_duplicates else result.effect
 
     async def put_if(
         self,
@@ -91,8 +91,8 @@ class CollectionWrites(CollectionCalls):
         """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
         none with this id. Raises PreconditionError with the reason `IMAGE_CHANGED` otherwise: read the image again.
         """
-        if "find_copies" in more:
-            raise invalid_argument("put_if has no find_copies=; call duplicates.copies_of(id=…) after it")
+        if "find_duplicates" in more:
+            raise invalid_argument("put_if has no find_duplicates=; call duplicates.search(image_id=…) after it")
         image = await to_thread(new_image, id, picture, attributes, more)
         image.if_match, image.if_absent = stored.etag if stored else "", not stored
         return (await self._put(image)).effect
@@ -106,7 +106,7 @@ class CollectionWrites(CollectionCalls):
         replace: bool = False,
         replace_attributes: bool = False,
         reencode: bool = False,
-        find_copies: bool = False,
+        find_duplicates: bool = False,
         progress: bool | None = None,
     ) -> Report:
         """Stores many images.
@@ -120,8 +120,8 @@ class CollectionWrites(CollectionCalls):
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
         - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
           writes go on. Pictures whose embedding changes count as replaced.
-        - `find_copies`: ask of each image that is sent whether its picture is here already: see `Report.copies`. It is
-          stored either way. Images of one ingest may miss each other: `duplicates.find` finds those, too.
+        - `find_duplicates`: ask of each image that is sent whether its picture is here already: see `Report.duplicates`. It
+          is stored either way. Images of one ingest may miss each other: `duplicates.find` finds those, too.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
 
         Memory stays constant. A picture that cannot be stored is listed in the report; the ingest continues. It also
@@ -140,7 +140,7 @@ class CollectionWrites(CollectionCalls):
             replace=replace,
             replace_attributes=replace_attributes,
             reencode=reencode,
-            find_copies=find_copies,
+            find_duplicates=find_duplicates,
             progress=progress,
         )
         try:
@@ -148,7 +148,7 @@ class CollectionWrites(CollectionCalls):
         finally:
             ingest.stop()
 
-    async def delete(self, *ids: str | Iterable[str], where: Where | None = None) -> int:
+    async def delete(self, *ids: str | Iterable[str], filter: Filter | None = None) -> int:
         """Deletes images by id, or all that satisfy a filter. Returns the number of deleted images.
 
         - `ids`: ids, or lists of them.
@@ -156,10 +156,10 @@ class CollectionWrites(CollectionCalls):
         Raises InvalidArgumentError if the filter matches all images, because a misspelled attribute may be the reason. To
         delete all images, delete the collection.
         """
-        if (where is None) == (not ids):
-            raise invalid_argument("pass either ids or where=")
-        if where is not None:
-            return await self._delete_matching(where)
+        if (filter is None) == (not ids):
+            raise invalid_argument("pass either ids or filter=")
+        if filter is not None:
+            return await self._delete_matching(filter)
         all_ids = flatten_ids(ids)
         # All calls are about the collection of the first one, even if its alias is switched.
         deleted = uid = 0

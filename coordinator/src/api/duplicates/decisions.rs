@@ -1,75 +1,99 @@
-//! Stores decisions about duplicates, as marks of their images.
+//! Stores decisions about duplicates.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use omma_common::duplicates::marks::Marks;
-use omma_common::error::{ApiError, Reason};
-use omma_common::ids::METADATA_GROUP;
+use omma_common::error::ApiError;
+use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
+use omma_common::schema::built_in::DUPLICATES;
 use omma_common::session::Session;
-use omma_proto::internal::v1::{ImportRecordsRequest, MarkChange, PutRecord};
+use omma_proto::internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 use omma_proto::v1::{self as pb, Decision};
 
-use super::linearizable;
-use crate::api::request_id::WriteId;
-use crate::api::{get, validate};
+use super::member::{self, Member};
+use super::stand_ins;
+use crate::api::call::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
+use crate::reads::get;
 use crate::router::moves::{by_group, repeat_if_moved};
 use crate::router::{GroupReader, call_leader, outcome_unknown};
+use crate::scatter::freshness::Freshness;
+use crate::validate;
 
 /// For each image, the field that names it, and its change.
-type Changes = BTreeMap<String, (&'static str, MarkChange)>;
+type Changes = BTreeMap<String, (&'static str, DuplicateChange)>;
 
-pub(in crate::api) async fn decide(
+pub(crate) async fn decide(
     context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::DecideDuplicatesRequest>,
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
     let (write, changes) = (&WriteId::new(&context, &request.collection, &request.request_id)?, changes(&request)?);
     let (context, collection) = (&context, &*collection);
-    let wanted = pb::BatchGetImagesRequest { ids: changes.keys().cloned().collect(), ..Default::default() };
-    check(
-        &changes,
-        get::images(GroupReader { context, collection, freshness: &linearizable() }, &wanted, true).await?,
-    )?;
-    let record = |(id, (_, change))| PutRecord { id, mark: Some(change), ..PutRecord::default() };
-    let records: &Vec<_> = &changes.into_iter().map(record).collect();
+    let reader = GroupReader { context, collection, freshness: &Freshness::linearizable() };
+    let named = get::images(reader, &Vec::from_iter(changes.keys().cloned()), &[DUPLICATES]).await?;
+    let hiding_in = check(&changes, named)?;
+    let mut all = changes
+        .iter()
+        .map(|(id, (_, change))| (id.clone(), DuplicateChange { id: id.clone(), ..change.clone() }))
+        .collect();
+    for group in member::of_groups(reader, &hiding_in, &[]).await?.values() {
+        let nobody =
+            |id| ApiError::field("hide", format!("leaves no image to stand in for {id:?}: keep one of its group"));
+        stand_ins::assign(group, &mut all).map_err(nobody)?;
+    }
+    // What follows for other images is no part of the request: a retry would find it done, and so differ from the first try.
+    let (asked, following): (Vec<_>, Vec<_>) = all.into_values().partition(|change| changes.contains_key(&change.id));
+    let first = store(reader, &WriteId::new(context, &request.collection, "")?, &following).await?;
+    let mut session = Session::default();
+    first
+        .into_iter()
+        .chain(store(reader, write, &asked).await?)
+        .for_each(|(group, index)| session.require(group, index));
+    Ok(pb::DecideDuplicatesResponse { session_token: Some(session.to_token()) })
+}
+
+/// Returns the log index of each group that has stored changes, and the epoch of the map.
+async fn store(
+    GroupReader { context, collection, .. }: GroupReader<'_>,
+    write: &WriteId,
+    changes: &[DuplicateChange],
+) -> Result<Vec<(GroupId, u64)>, ApiError> {
     let send = |map: Arc<ClusterMap>| async move {
         let writes =
-            by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| async move {
+            by_group(&map, changes.to_vec(), |change| &change.id).into_iter().map(|(group, changes)| async move {
                 let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
-                let request = ImportRecordsRequest { header, records, request_id };
+                let request = ChangeDuplicatesRequest { header, changes, request_id };
                 Ok::<_, ApiError>((
                     group,
                     call_leader(context.cluster(), group, context.deadline, request).await?.applied_index,
                 ))
             });
-        let mut session = Session::default();
-        session.require(METADATA_GROUP, map.epoch);
-        for (group, index) in try_join_all(writes).await? {
-            session.require(group, index);
-        }
-        Ok(session)
+        Ok([try_join_all(writes).await?, vec![(METADATA_GROUP, map.epoch)]].concat())
     };
     // The refusal of one group says nothing about what others have stored.
-    let session = repeat_if_moved(context, 0, send).await.map_err(outcome_unknown)?;
-    Ok(pb::DecideDuplicatesResponse { session_token: Some(session.to_token()) })
+    repeat_if_moved(context, 0, send).await.map_err(outcome_unknown)
 }
 
 fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
-    let decided = |decision: Decision| MarkChange { decision: Some(decision.into()), ..MarkChange::default() };
+    let decided =
+        |decision: Decision| DuplicateChange { decision: Some(decision.into()), ..DuplicateChange::default() };
     let mut lists = vec![
         ("keep", &request.keep, decided(Decision::Kept)),
         ("hide", &request.hide, decided(Decision::Hidden)),
         ("show", &request.show, decided(Decision::Unspecified)),
-        ("reset", &request.reset, MarkChange { reset: true, ..MarkChange::default() }),
+        ("reset", &request.reset, DuplicateChange { reset: true, ..DuplicateChange::default() }),
     ];
     validate::at_most("not_duplicates", ["has", "entries"], request.not_duplicates.len(), "ids", MAX_IDS)?;
     for pb::ImageIds { ids } in &request.not_duplicates {
-        lists.push(("not_duplicates", ids, MarkChange { separation: separation(ids), ..MarkChange::default() }));
+        lists.push((
+            "not_duplicates",
+            ids,
+            DuplicateChange { separation: separation(ids), ..DuplicateChange::default() },
+        ));
     }
     let mut changes = Changes::new();
     for (field, ids, change) in lists {
@@ -95,19 +119,20 @@ fn separation(ids: &[String]) -> String {
     blake3::hash(sorted.join("\n").as_bytes()).to_hex()[..16].to_owned()
 }
 
-/// Refuses changes that would have no effect on the stored `images`.
-fn check(changes: &Changes, images: Vec<pb::Image>) -> Result<(), ApiError> {
-    let stored: HashMap<_, _> = images.into_iter().map(|mut i| (i.id, Marks::take(&mut i.attributes))).collect();
+/// Refuses changes that would have no effect on the stored `images`. Returns the ids of the groups in which images are to be hidden.
+fn check(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
+    let stored: HashMap<_, _> = images.into_iter().map(Member::of).map(|image| (image.id.clone(), image)).collect();
+    let mut hiding_in = BTreeSet::new();
     for (id, (field, change)) in changes {
-        let marks =
-            stored.get(id).ok_or_else(|| ApiError::new(Reason::ImageNotFound, format!("there is no image {id:?}")))?;
-        if change.decision() != Decision::Unspecified && marks.membership.is_none() {
+        let image = stored.get(id).ok_or_else(|| get::not_found(id))?;
+        if change.decision() != Decision::Unspecified && image.group_id().is_none() {
             return Err(ApiError::field(*field, format!("has {id:?}, which is in no group of duplicates")));
         }
-        if !change.separation.is_empty() && marks.separations.len() >= MAX_SEPARATIONS {
+        if !change.separation.is_empty() && image.state.separations.len() >= MAX_SEPARATIONS {
             let problem = format!("has {id:?}, which is in too many such lists: reset it, and name all in one list");
             return Err(ApiError::field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
         }
+        hiding_in.extend(image.group_id().filter(|_| change.decision() == Decision::Hidden).cloned());
     }
-    Ok(())
+    Ok(hiding_in)
 }

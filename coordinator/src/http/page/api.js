@@ -36,7 +36,7 @@ export class ApiError extends Error {
 
   /** Whether the chosen models are gone, or cannot take the query. */
   get aboutModel() {
-    return ['VECTOR_NOT_FOUND', 'VECTOR_SPACE_MISMATCH', 'NO_ENCODER'].includes(this.reason);
+    return ['FIELD_NOT_FOUND', 'VECTOR_SPACE_MISMATCH', 'NO_ENCODER'].includes(this.reason);
   }
 
   /** Whether the filter is invalid. */
@@ -62,7 +62,7 @@ const OF_PROXY = {
 async function errorOf(response) {
   /** @type {{ error?: Partial<Rest.Failure> }} */
   const { error = {} } = await response.json().catch(() => ({}));
-  const sentence = (error.message || error.fields?.[0]?.description || OF_PROXY[response.status] || `The server answered ${response.status}.`).replace(/^parts\[\d+\]\./, '').replace(/\w$/, '$&.');
+  const sentence = (error.message || error.fields?.[0]?.description || OF_PROXY[response.status] || `The server answered ${response.status}.`).replace(/^terms\[\d+\]\./, '').replace(/\w$/, '$&.');
   return new ApiError(sentence[0].toUpperCase() + sentence.slice(1), { ...error, status: response.status, retryAfter: Number(response.headers.get('retry-after')) || 0 });
 }
 
@@ -137,7 +137,7 @@ export const steer = (id, how) => json(`v1/jobs/${id}/${how}`, { method: 'POST' 
  * @param {string} name @param {string[]} ids */
 export async function images(name, ids) {
   /** @param {string[]} wanted @param {string} how */
-  const ask = async (wanted, how) => /** @type {Rest.Images} */ (await json(at(name, `/get${how}`), posted({ ids: wanted, thumbnail: true }, { quiet: true }))).images;
+  const ask = async (wanted, how) => /** @type {Rest.Images} */ (await json(at(name, `/get${how}`), posted({ ids: wanted, include_thumbnail: true }, { quiet: true }))).images;
   const found = await ask(ids, '?consistency=any');
   const there = new Set(found.map(({ id }) => id));
   // Some replicas may not have the newest images yet.
@@ -167,17 +167,17 @@ const repeated = (name, values) => values.map((value) => [name, value]);
 /** Any replica may answer, and some groups may be missing. The page then shows the incomplete answer with a message. */
 const READ = { consistency: 'any', allow_partial: true };
 
-/** Searches. Each part is `{ picture: Blob }`, `{ like: id }` or `{ text }`, and may have a `weight` and a `box`.
+/** Searches. Each part is `{ picture: Blob }`, `{ image_id }` or `{ text }`, and may have a `weight` and a `box`.
  * @param {string} name @param {Target[]} parts
- * @param {{ signal?: AbortSignal, models: string[], k: number, filter?: string, min_relevance?: number, distinct?: boolean }} asked
+ * @param {{ signal?: AbortSignal, models: string[], k: number, filter?: string, min_relevance?: number, collapse_duplicates?: boolean }} asked
  * @returns {Promise<Rest.Search>} */
 export async function search(name, parts, { signal, models, ...options }) {
   const [first, ...others] = parts;
   /** @param {Params} [more] */
-  const path = (more) => at(name, `/search?${params([...Object.entries({ ...READ, ...more }), ...repeated('vector', models)])}`);
+  const path = (more) => at(name, `/search?${params([...Object.entries({ ...READ, ...more }), ...repeated('field', models)])}`);
   if (first.picture && !others.length) return json(path({ ...options, ...(first.box && { box: first.box }) }), { method: 'POST', body: asPicture(first.picture), signal });
   const sent = first.picture ? [{ ...first, picture: await base64(first.picture) }, ...others] : parts;
-  return json(path(), posted({ ...options, ...(others.length || first.weight ? { parts: sent } : first) }, { signal }));
+  return json(path(), posted({ ...options, ...(others.length || first.weight ? { terms: sent } : first) }, { signal }));
 }
 
 /** Hits for several liked pictures, as the answer to a search.
@@ -185,7 +185,7 @@ export async function search(name, parts, { signal, models, ...options }) {
 export async function recommend(name, asked, signal) {
   /** @type {Rest.Recommendations} */
   const answer = await json(at(name, '/recommend?consistency=any'), posted(asked, { signal }));
-  return { ...answer, vectors: [answer.vector] };
+  return { ...answer, fields: [answer.field] };
 }
 
 /** A page of the pictures, ordered by id.
@@ -195,6 +195,6 @@ export const list = (name, options, signal) => json(at(name, `/images?${params(o
 /** The most frequent values of each attribute, up to `most`.
  * @param {string} name @param {string[]} attributes @param {number} most */
 export async function valuesOf(name, attributes, most) {
-  const asked = params([['max_values', most], ...repeated('by', attributes)]);
+  const asked = params([['max_values', most], ...repeated('attributes', attributes)]);
   return /** @type {Rest.Counts} */ (await json(at(name, `/count?${asked}`), { quiet: true })).attributes ?? {};
 }

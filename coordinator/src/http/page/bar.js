@@ -5,7 +5,7 @@ import { $, byTouch, el, plural, sure, withCommands } from './ui.js';
 /** Collections whose models have refused a search by words. One with other models may take them. @type {Set<string>} */
 const wordless = new Set();
 /** @param {Partial<Rest.Collection>} collection */
-const withModels = ({ name, vectors = [] } = {}) => `${name} ${vectors.map(({ id, state }) => id + state)}`;
+const withModels = ({ name, fields = [] } = {}) => `${name} ${fields.map(({ id, state }) => id + state)}`;
 
 /** Shows an error below its field, `text` or `filter`.
  * @param {'text' | 'filter'} field */

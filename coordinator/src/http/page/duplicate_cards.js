@@ -96,7 +96,7 @@ function card(collection, group, image, keeper, choose) {
 }
 
 /** The list of a group's images: the keeper, then those of the class `kind`, then the rest. Waits for the first pictures.
- * @param {string} collection @param {Group} group @param {Rest.CopyKind} kind @param {Choose} [choose] */
+ * @param {string} collection @param {Group} group @param {Rest.DuplicateKind} kind @param {Choose} [choose] */
 export async function cards(collection, group, kind, choose) {
   const keeper = keeperOf(group);
   /** @param {Rest.Duplicate} image */

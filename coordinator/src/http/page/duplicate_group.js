@@ -29,13 +29,13 @@ export function relationOf(group, image, keeper = keeperOf(group)) {
   return { ...back, is_whole: back.kind === 'part_of' && !back.is_whole };
 }
 
-/** @param {Group} group @param {Rest.CopyKind} kind */
+/** @param {Group} group @param {Rest.DuplicateKind} kind */
 export function ofKind(group, kind) {
   const keeper = keeperOf(group);
   return group.images.filter((image) => relationOf(group, image, keeper)?.kind === kind);
 }
 
-/** @param {Group} group @param {Rest.CopyKind} kind */
+/** @param {Group} group @param {Rest.DuplicateKind} kind */
 export const isOpen = (group, kind) => !ofKind(group, kind).every(isDecided);
 
 /** @param {Rest.Duplicate[]} images */

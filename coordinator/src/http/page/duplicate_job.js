@@ -64,7 +64,7 @@ export class Finder {
     clearTimeout(this.timer);
     this.job = job;
     this.invite(this.button.className === 'main');
-    write(this.words, job && this.isRunning ? [...phrases(job), job.problem].filter(Boolean).join(', ') : '');
+    write(this.words, job && this.isRunning ? [...phrases(job), job.last_error].filter(Boolean).join(', ') : '');
     if (job) fill(this.bar, job);
     this.bar.hidden = !this.isRunning;
     if (job && this.isRunning) this.timer = setTimeout(() => this.#ask(job), EVERY);

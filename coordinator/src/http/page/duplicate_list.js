@@ -22,7 +22,7 @@ export class GroupList {
   dropped = false;
 
   /** With `onlyOpen`, groups that were decided before are left out.
-   * @param {string} collection @param {Rest.CopyKind} kind @param {boolean} onlyOpen */
+   * @param {string} collection @param {Rest.DuplicateKind} kind @param {boolean} onlyOpen */
   constructor(collection, kind, onlyOpen) {
     this.collection = collection;
     this.kind = kind;

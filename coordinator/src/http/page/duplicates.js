@@ -10,7 +10,7 @@ const CLASSES = {
   part_of: ['Part of', 'Cut out of a picture, or pasted into one.'],
   another_shot: ['Other shots', 'Alike, but no copies. Omma never proposes to hide them.'],
 };
-const KINDS = /** @type {Rest.CopyKind[]} */ (Object.keys(CLASSES));
+const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CLASSES));
 const SAFE = 'No file is ever touched. Hidden pictures are only left out of searches.';
 /** Most changes that can be undone. */
 const UNDONE = 200;

@@ -36,7 +36,7 @@ async function pictureOf({ query, image, part }) {
 }
 
 /** @param {string} collection @param {Rest.Event} event @param {string} [small] */
-function tile(collection, { id, score, time }, small) {
+function tile(collection, { image_id: id, score, time }, small) {
   const when = new Date(time);
   const shown = when.toLocaleString('en-GB', { dateStyle: Date.now() - when.getTime() > 432e5 ? 'medium' : undefined, timeStyle: 'medium' });
   const picture = small ? el('img', { alt: '', src: `data:image/jpeg;base64,${small}` }) : el('span', { className: 'nothing' }, 'No picture');
@@ -150,10 +150,10 @@ class EventsView {
   /** @param {Rest.Event[]} events @param {AbortSignal} signal */
   async #add(events, signal) {
     const { collection } = this;
-    const found = await images(collection, [...new Set(events.map(({ id }) => id))]);
+    const found = await images(collection, [...new Set(events.map(({ image_id: id }) => id))]);
     signal.throwIfAborted();
     const small = new Map(found.map(({ id, thumbnail }) => [id, thumbnail]));
-    this.wall.prepend(...events.map((event) => tile(collection, event, small.get(event.id))).reverse());
+    this.wall.prepend(...events.map((event) => tile(collection, event, small.get(event.image_id))).reverse());
     while (this.wall.children.length > KEPT) this.wall.lastChild?.remove();
     say(`${plural(events.length, 'new picture')}.`);
   }
@@ -166,7 +166,7 @@ class EventsView {
     const name = nameFor(words, this.all);
     try {
       const asked = await target();
-      await json(pathOf(collection, name), { ...posted({ ...asked, vector: models[0], ...(filter && { filter }) }), method: 'PUT' });
+      await json(pathOf(collection, name), { ...posted({ ...asked, field: models[0], ...(filter && { filter }) }), method: 'PUT' });
       location.hash = `#/events/${name}`;
       return true;
     } catch (error) {

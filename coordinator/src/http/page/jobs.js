@@ -16,7 +16,7 @@ const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.sk
 /** @param {Rest.Job} job */
 const total = (job) => job.done_count + job.remaining_count + job.skipped_count;
 /** @param {Rest.Job} job */
-const title = ({ vector, kind }) => /** @type {Record<string, string>} */ ({ fill_vector: `Adding ${vector?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
+const title = ({ field, kind }) => /** @type {Record<string, string>} */ ({ backfill: `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
 
 /** How far a job is, as phrases.
  * @param {Rest.Job} job */
@@ -87,10 +87,11 @@ export class JobLine {
     this.before = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
     const changed = before ? jobs.filter(({ job_id: id, state }) => before.get(id) !== state) : [];
     const info = changed.length ? await this.changed(sure(this.collection)) : null;
-    const added = changed.find(({ vector, state }) => vector && state === 'done');
+    const added = changed.find(({ field, state }) => field && state === 'done');
     if (!added) return;
-    const isRegions = info?.vectors?.some(({ name, regions }) => regions && name === added.vector);
-    say(isRegions ? 'All pictures have regions now: things are found inside them.' : `${added.vector} has seen all pictures, and is the default now.`, { shown: true });
+    const { source, kind } = info?.fields?.find(({ name }) => name === added.field) ?? {};
+    const so = kind === 'number' || kind === 'keywords' ? 'filters know it' : 'is the default';
+    say(source === 'regions' ? 'All pictures have regions now: things are found inside them.' : `${added.field} has seen all pictures, and ${so} now.`, { shown: true });
   }
 }
 
@@ -124,7 +125,7 @@ export class JobList {
       el('div', {}, el('b', {}, title(job)), el('span', {}, job.collection), el('small')),
       el('p', { className: 'acts' }, el('button', { className: 'plain' }), el('button', { className: 'plain' })), el('progress'));
     const rate = job.images_per_second;
-    write($('small', row), [...phrases(job), rate > 0 && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, job.problem].filter(Boolean).join(', '));
+    write($('small', row), [...phrases(job), rate > 0 && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, job.last_error].filter(Boolean).join(', '));
     fill($('progress', row), job);
     if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
     $('.acts', row).hidden = hasEnded(job);

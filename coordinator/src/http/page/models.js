@@ -5,12 +5,12 @@ import { el, inWords, plural } from './ui.js';
  * @param {Rest.Collection | undefined} info @param {Answered} state @param {(models: string[]) => Promise<void>} choose */
 export function modelSwitch(info, { models, answer }, choose) {
   // Regions cannot be chosen: searches use those of their model.
-  const vectors = info?.vectors?.filter(({ regions }) => !regions) ?? [];
-  if (vectors.length < 2) return null;
-  const options = new Map(vectors.map(({ name }) => [name, name]));
-  const together = vectors.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
+  const fields = info?.fields?.filter(({ kind }) => kind === 'vector') ?? [];
+  if (fields.length < 2) return null;
+  const options = new Map(fields.map(({ name }) => [name, name]));
+  const together = fields.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
   if (together.length > 1) options.set(`${together}`, 'all together');
-  const chosen = models.length ? models : answer.vectors ?? [];
+  const chosen = models.length ? models : answer.fields ?? [];
   if (!options.has(`${chosen}`)) options.set(`${chosen}`, inWords(chosen));
   const list = el('select', { id: 'model' }, ...[...options].map(([value, text]) => el('option', { value }, text)));
   const reset = () => { list.value = `${chosen}`; };
@@ -29,11 +29,10 @@ export const whyNot = ({ models, text }, { reason, message }) => (text && reason
 
 /** What the models of an answer have left out; else empty.
  * @param {Answered} state */
-export function leftOut({ models, answer: { vectors = [], unseen_count: unseen = 0, without_regions_count: whole = 0 } }) {
-  const wordless = vectors.length ? models.filter((name) => !vectors.includes(name)) : [];
+export function leftOut({ models, answer: { fields = [], missing_counts: missing = {} } }) {
+  const wordless = fields.length ? models.filter((name) => !fields.includes(name)) : [];
   return [
-    unseen > 0 && `${vectors.length === 1 ? vectors[0] : 'One of the models'} has not seen ${plural(unseen, 'picture')} yet.`,
-    whole > 0 && `The regions of ${plural(whole, 'picture')} are not there yet.`,
+    ...Object.entries(missing).map(([name, n]) => (name.endsWith('-regions') ? `The regions of ${plural(n, 'picture')} are not there yet.` : `${name} has not seen ${plural(n, 'picture')} yet.`)),
     wordless.length > 0 && `${noWords(wordless)}.`,
   ].filter(Boolean).join(' ');
 }

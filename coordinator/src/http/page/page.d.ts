@@ -32,7 +32,7 @@ type Sending = Omit<RequestInit, 'headers'> & { quiet?: boolean; headers?: Recor
 /** Of a query string. */
 type Params = Record<string, string | number | boolean | number[]>;
 /** A part of a search. */
-interface Target { picture?: Blob; like?: string; text?: string; weight?: number; box?: number[] }
+interface Target { picture?: Blob; image_id?: string; text?: string; weight?: number; box?: number[] }
 
 /** A part of a picture, in fractions of its width and height. */
 interface Part { x: number; y: number; w: number; h: number }

@@ -16,8 +16,8 @@ function commandOf(...words) {
 }
 
 /** @param {Partial<Rest.Collection>} collection */
-function sentencesAdvice({ name, vectors = [] }) {
-  const there = vectors.find(({ model }) => model === 'siglip2');
+function sentencesAdvice({ name, fields = [] }) {
+  const there = fields.find(({ model }) => model === 'siglip2');
   return `${there ? `The model ${there.name}` : `\`${commandOf('collection add-model', name, 'siglip2')}\` adds a model that`} understands whole sentences, in many languages.`;
 }
 
@@ -146,19 +146,19 @@ export function showQuery(panel, state, info, { changed, refine, clear }) {
  * @param {Answered} state @param {number} shown @param {number | undefined} end @param {Partial<Rest.Collection>} info */
 export function showSum(state, shown, end, info = {}) {
   const { query, part, text, marks, filter, alike, answer } = state;
-  const total = Number(info.image_count) - (answer.vectors?.length === 1 ? sure(answer.unseen_count) : 0);
+  const total = Number(info.image_count) - (answer.fields?.length === 1 ? answer.missing_counts?.[answer.fields[0]] ?? 0 : 0);
   const { coverage, timings, unknown_words: unknown } = answer;
   const said = end ?? shown;
   const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
-  // Their scores are nearly 1, although most of such a picture may be quite different.
-  const located = answer.hits.filter((hit) => hit.located).length;
+  // They are certain, although most of such a picture may be quite different.
+  const verified = answer.hits.filter((hit) => hit.verified).length;
   /** @param {number} seconds */
   const ms = (seconds) => `${Math.max(1, Math.round(seconds * 1000))} ms`;
-  const look = timings?.second_look ? ` ${`(second look: ${ms(timings.second_look)})`.replaceAll(' ', '\u00a0')}` : '';
-  const found = located ? `Found in ${plural(located, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
+  const look = timings?.rerank ? ` ${`(verifying: ${ms(timings.rerank)})`.replaceAll(' ', '\u00a0')}` : '';
+  const found = verified ? `Found in ${plural(verified, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
   const about = [];
   if (!shown && alike) about.push('Untick the box to see what comes nearest.');
-  else if (shown && !said && !located) about.push('These come nearest.');
+  else if (shown && !said && !verified) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
   else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}${look}`);
   const { groups_asked: asked = 0, groups_answered: answered = 0 } = coverage ?? {};

@@ -54,11 +54,11 @@ async function all(collection, options, signal) {
   return answer;
 }
 
-/** The query's picture as a part of a search. With a box, the server takes a second look, which finds the thing exactly.
+/** The query's picture as a part of a search. With a box, the server verifies the hits, which finds the thing exactly.
  * @param {Query} query @param {State} state @returns {Promise<Target>} */
 async function target({ like, file }, { image, part, text, marks }) {
   const box = part ? { box: [part.x, part.y, part.w, part.h] } : {};
-  if (!file) return { like, ...box };
+  if (!file) return { image_id: like, ...box };
   if (!image || !(marks.length || text || file.size > (part ? LARGE_IF_FRAMED : LARGE))) return { picture: file, ...box };
   return { picture: await cutOut(image, part), ...(part && { box: [0, 0, 1, 1] }) };
 }
@@ -76,7 +76,7 @@ export async function answerTo(state, signal) {
   const likes = [query?.like, ...marked('more')].filter((id) => id && !dislikes.includes(id));
   // The sum of boots and a teapot is neither.
   if (likes.length > 1 && !(text || query?.file || state.part || models[1])) {
-    const answer = await recommend(collection, { likes, dislikes, k: RECOMMENDED, vector: models[0], distinct, ...narrowed }, signal);
+    const answer = await recommend(collection, { likes, dislikes, k: RECOMMENDED, field: models[0], collapse_duplicates: distinct, ...narrowed }, signal);
     /** @param {boolean} fit */
     const are = (fit) => answer.hits.filter(({ relevance = ALIKE }) => (relevance >= ALIKE) === fit);
     return { ...answer, hits: [...are(true), ...(alike ? [] : are(false))] };
@@ -84,7 +84,7 @@ export async function answerTo(state, signal) {
   const parts = [
     query && await target(query, state),
     text && { text },
-    ...marks.map(({ id, way }) => ({ like: id, weight: WEIGHTS[way] })),
+    ...marks.map(({ id, way }) => ({ image_id: id, weight: WEIGHTS[way] })),
   ];
-  return search(collection, present(parts), { k: 1000, models, ...narrowed, ...(alike && { min_relevance: ALIKE }), ...(distinct && { distinct }), signal });
+  return search(collection, present(parts), { k: 1000, models, ...narrowed, ...(alike && { min_relevance: ALIKE }), ...(distinct && { collapse_duplicates: true }), signal });
 }

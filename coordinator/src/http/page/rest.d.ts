@@ -14,40 +14,39 @@ declare namespace Rest {
   type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & { taken?: { time: string } }
     & Partial<Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>>;
 
-  interface Vector { name: string; id: number; model: string; state: string; regions: boolean }
-  interface Collection { name: string; image_count?: number; picture_url: string; vectors: Vector[] }
+  interface Field { name: string; id: number; kind: string; source: string; model: string; state: string }
+  interface Collection { name: string; image_count?: number; picture_url: string; fields: Field[] }
   interface Collections extends Paged { collections: Collection[] }
 
   /** `thumbnail`: a JPEG in base64. */
-  interface Image { id: string; attributes: Attributes; file_attributes: Attributes; thumbnail?: string }
+  interface Image { id: string; attributes: Attributes; file_attributes: Attributes; fields?: Attributes; thumbnail?: string }
   interface Images { images: Image[] }
   interface ValueCount { value: Value; image_count: number }
   interface Counts { attributes: Record<string, { values: ValueCount[] }> }
 
-  interface Hit { id: string; score: number; relevance?: number; box?: Box; located?: boolean; because_of?: string }
+  interface Hit { id: string; score: number; relevance?: number; box?: Box; verified?: boolean; seed_id?: string }
   interface Search {
     hits: Hit[];
-    vectors: string[];
+    fields: string[];
     unknown_words: string[];
-    unseen_count: number;
-    without_regions_count?: number;
+    missing_counts?: Record<string, number>;
     coverage?: { groups_asked: number; groups_answered: number };
-    timings?: { total?: number; second_look?: number };
+    timings?: { total?: number; rerank?: number };
   }
-  interface Recommendations { hits: Hit[]; vector: string; unseen_count: number }
+  interface Recommendations { hits: Hit[]; field: string; missing_counts?: Record<string, number> }
 
   interface Job {
     job_id: number;
     collection: string;
-    kind: 'delete_matching' | 'fill_vector' | 'find_duplicates';
-    vector: string;
+    kind: 'delete_matching' | 'backfill' | 'find_duplicates';
+    field: string;
     state: 'running' | 'paused' | 'waiting' | 'done' | 'cancelled';
     done_count: number;
     remaining_count: number;
     skipped_count: number;
     images_per_second: number;
     time_left?: number;
-    problem: string;
+    last_error: string;
   }
   interface Jobs { jobs: Job[] }
 
@@ -84,8 +83,8 @@ declare namespace Rest {
   interface SlotMove extends Progress { from_group_id: number; to_group_id: number; slot_count: number }
   interface Moves { moves: Move[]; slot_moves: SlotMove[] }
 
-  type CopyKind = 'identical' | 'same_picture' | 'part_of' | 'another_shot';
-  interface Relation { kind: CopyKind; is_whole: boolean; box?: Box; transform: number[]; differences: string[] }
+  type DuplicateKind = 'identical' | 'same_picture' | 'part_of' | 'another_shot';
+  interface Relation { kind: DuplicateKind; is_whole: boolean; box?: Box; transform: number[]; differences: string[] }
   /** Each image of a group but the first has a `relation`. */
   interface Duplicate {
     id: string;
@@ -97,11 +96,11 @@ declare namespace Rest {
     identical_to: string;
   }
   interface DuplicateGroup { images: Duplicate[] }
-  interface KindCount { kind: CopyKind; image_count: number; hidden_count: number }
+  interface KindCount { kind: DuplicateKind; image_count: number; hidden_count: number }
   interface Duplicates extends Paged { groups: DuplicateGroup[]; counts: KindCount[] }
 
   interface Subscription { name: string; text: string; image_id: string; filter?: string | object }
   interface Subscriptions { subscriptions: Subscription[] }
-  interface Event { id: string; score: number; time: string }
+  interface Event { image_id: string; score: number; time: string }
   interface Events { events: Event[]; cursor: string; missed: boolean }
 }

@@ -6,10 +6,10 @@ const third = (start, size, names) => names[Math.min(2, Math.floor((start + size
 
 /** "Found at the top left"; undefined for a hit without a box.
  * @param {Partial<Hit>} hit */
-export function whereIs({ box, located } = {}) {
+export function whereIs({ box, verified } = {}) {
   if (!box) return undefined;
   const place = `${third(box.top, box.height, ['top', '', 'bottom'])} ${third(box.left, box.width, ['left', '', 'right'])}`.trim();
-  return `${located ? 'Found' : 'Most alike'} at the ${place || 'centre'}`;
+  return `${verified ? 'Found' : 'Most alike'} at the ${place || 'centre'}`;
 }
 
 /** Outlines the box of `hit` in `holder`, which its picture covers or fits in: see `.spot`. `image` has that picture's shape.
@@ -26,7 +26,7 @@ export function outline(holder, hit, image) {
   const shift = (start, size) => (size < 0.99 ? Math.min(1, start / (1 - size)) : 0.5);
   set({ left, top, width, height, x: shift(left, width), y: shift(top, height) });
   if (!hit?.box) return;
-  const spot = el('span', { className: hit.located ? 'spot located' : 'spot', role: 'img', ariaLabel: whereIs(hit) });
+  const spot = el('span', { className: hit.verified ? 'spot verified' : 'spot', role: 'img', ariaLabel: whereIs(hit) });
   holder.append(spot);
   const draw = () => {
     set({ shape: image.naturalWidth / image.naturalHeight });

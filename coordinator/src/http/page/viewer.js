@@ -71,7 +71,7 @@ export class Viewer {
       figure.style.flexGrow = `${mine.width / mine.height}`;
       theirs.style.flexGrow = `${1.5 * (small.ratio ?? 1)}`;
     }
-    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)), hit?.because_of && fact('Because of', hit.because_of));
+    const facts = el('dl', {}, hit?.relevance != null && fact('Relevance', hit.relevance.toFixed(2)), hit?.score != null && fact('Score', hit.score.toFixed(2)), hit?.box && fact('Where', whereIs(hit)), hit?.seed_id && fact('Because of', hit.seed_id));
     /** @param {string} text @param {string} title @param {() => void} onclick @param {boolean} [disabled] */
     const sign = (text, title, onclick, disabled) => el('button', { className: 'plain step', title, 'aria-label': title, onclick, disabled }, text);
     this.dialog.replaceChildren(this.closeButton, pair, el('div', { className: 'about' },

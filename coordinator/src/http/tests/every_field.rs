@@ -10,6 +10,8 @@ use super::*;
 
 /// A text that is also base64 and hexadecimal.
 const TEXT: &str = "aaaa";
+/// The values of a property with more of them stand alone, or their number would multiply at each level.
+const MAX_PAIRED: usize = 40;
 
 /// Values that satisfy `schema`. Together they have each of its properties and alternatives, and none is a default.
 fn values(document: &Value, schema: &Value) -> Vec<Value> {
@@ -38,7 +40,9 @@ fn values(document: &Value, schema: &Value) -> Vec<Value> {
             Some(properties) => {
                 let each: Vec<_> = properties.iter().map(|(name, schema)| within(schema, name)).collect();
                 // Some properties only count beside another one.
-                let pairs = each.iter().flatten().flat_map(|one| each.iter().map(move |other| [&other[0], one]));
+                let (few, many): (Vec<_>, Vec<_>) = each.iter().partition(|values| values.len() <= MAX_PAIRED);
+                let pairs = few.into_iter().flatten().flat_map(|one| each.iter().map(move |other| [&other[0], one]));
+                let pairs = pairs.chain(many.into_iter().flatten().map(|one| [one, one]));
                 pairs.map(|pair| pair.iter().flat_map(|one| one.as_object().cloned().unwrap()).collect()).collect()
             }
             None => within(&schema["additionalProperties"], TEXT),
@@ -57,7 +61,7 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
         bodies.iter().map(|body| request(route, "", Some(key)).body(body.to_string().into())).collect();
     // A parameter may need properties of the body: `group_size` needs `group_by`, and something to search for.
     let small = bodies.iter().filter(|body| body.as_object().unwrap().len() == 1).map(Value::to_string);
-    let grouped = json!({ "like": TEXT, "group_by": TEXT }).to_string();
+    let grouped = json!({ "image_id": TEXT, "group_by": TEXT }).to_string();
     let small: Vec<_> = small.take(16).chain([String::new(), grouped]).collect();
     for parameter in operation["parameters"].as_array().unwrap() {
         for value in values(document, &parameter["schema"]).into_iter().filter(|value| !value.is_object()) {

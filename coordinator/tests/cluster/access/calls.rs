@@ -23,28 +23,28 @@ impl As<'_> {
         let mut search = SearchServiceClient::new(self.link());
         match rpc {
             "CreateCollection" => {
-                let request = pb::CreateCollectionRequest { name: c(), ..Default::default() };
+                let request = pb::CreateCollectionRequest { collection: c(), ..Default::default() };
                 collections.create_collection(request).await.map(drop)
             }
-            "GetCollection" => collections.get_collection(pb::GetCollectionRequest { name: c() }).await.map(drop),
+            "GetCollection" => collections.get_collection(pb::GetCollectionRequest { collection: c() }).await.map(drop),
             "ListCollections" => collections.list_collections(pb::ListCollectionsRequest::default()).await.map(drop),
             "DeleteCollection" => collections
-                .delete_collection(pb::DeleteCollectionRequest { name: c(), ..Default::default() })
+                .delete_collection(pb::DeleteCollectionRequest { collection: c(), ..Default::default() })
                 .await
                 .map(drop),
             "UpdateCollection" => {
-                let request = pb::UpdateCollectionRequest { name: c(), ..Default::default() };
+                let request = pb::UpdateCollectionRequest { collection: c(), ..Default::default() };
                 collections.update_collection(request).await.map(drop)
             }
             "SetAlias" => {
                 let request =
-                    pb::SetAliasRequest { name: format!("{collection}-alias"), collection: c(), ..Default::default() };
+                    pb::SetAliasRequest { alias: format!("{collection}-alias"), collection: c(), ..Default::default() };
                 collections.set_alias(request).await.map(drop)
             }
-            "GetAlias" => collections.get_alias(pb::GetAliasRequest { name: c() }).await.map(drop),
+            "GetAlias" => collections.get_alias(pb::GetAliasRequest { alias: c() }).await.map(drop),
             "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
             "DeleteAlias" => {
-                collections.delete_alias(pb::DeleteAliasRequest { name: c(), ..Default::default() }).await.map(drop)
+                collections.delete_alias(pb::DeleteAliasRequest { alias: c(), ..Default::default() }).await.map(drop)
             }
             "PutImages" => {
                 let request = pb::PutImagesRequest { collection: c(), ..Default::default() };
@@ -117,25 +117,25 @@ impl As<'_> {
                 let request = pb::ReadBackupRequest { collection: c(), ..Default::default() };
                 backup.read_backup(request).await.map(drop)
             }
+            "RestoreCollection" => {
+                let request = pb::RestoreCollectionRequest { collection: c(), ..Default::default() };
+                backup.restore_collection(request).await.map(drop)
+            }
             "RestoreImages" => {
                 let request = pb::RestoreImagesRequest { collection: c(), ..Default::default() };
                 backup.restore_images(request).await.map(drop)
             }
-            other => self.call_vectors_or_jobs(other, collection).await,
+            other => self.call_fields_or_jobs(other, collection).await,
         }
     }
 
-    /// Calls the method `rpc` about vectors, models or jobs. No job exists.
-    async fn call_vectors_or_jobs(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let (collection, mut vectors) = (collection.to_owned(), CollectionServiceClient::new(self.link()));
+    /// Calls the method `rpc` about fields, models or jobs. No job exists.
+    async fn call_fields_or_jobs(&self, rpc: &str, collection: &str) -> Result<(), Status> {
+        let (collection, mut fields) = (collection.to_owned(), CollectionServiceClient::new(self.link()));
         let (mut models, mut jobs) = (ModelServiceClient::new(self.link()), JobServiceClient::new(self.link()));
         match rpc {
-            "AddVector" => {
-                vectors.add_vector(pb::AddVectorRequest { collection, ..Default::default() }).await.map(drop)
-            }
-            "DropVector" => {
-                vectors.drop_vector(pb::DropVectorRequest { collection, ..Default::default() }).await.map(drop)
-            }
+            "AddField" => fields.add_field(pb::AddFieldRequest { collection, ..Default::default() }).await.map(drop),
+            "DropField" => fields.drop_field(pb::DropFieldRequest { collection, ..Default::default() }).await.map(drop),
             "ListModels" => models.list_models(pb::ListModelsRequest {}).await.map(drop),
             "UploadModelFile" => models.upload_model_file(pb::UploadModelFileRequest::default()).await.map(drop),
             "LoadModel" => models.load_model(pb::LoadModelRequest::default()).await.map(drop),
@@ -161,24 +161,27 @@ impl As<'_> {
             "DecideDuplicates" => {
                 to.decide_duplicates(pb::DecideDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
             }
-            "SearchCopies" => {
-                to.search_copies(pb::SearchCopiesRequest { collection, ..Default::default() }).await.map(drop)
+            "SearchDuplicates" => {
+                to.search_duplicates(pb::SearchDuplicatesRequest { collection, ..Default::default() }).await.map(drop)
             }
-            "ListCopies" => to.list_copies(pb::ListCopiesRequest { collection, ..Default::default() }).await.map(drop),
+            "CompareCollections" => to
+                .compare_collections(pb::CompareCollectionsRequest { collection, ..Default::default() })
+                .await
+                .map(drop),
             other => self.call_learning_or_subscriptions(other, collection).await,
         }
     }
 
     async fn call_learning_or_subscriptions(&self, rpc: &str, collection: String) -> Result<(), Status> {
-        let (mut vectors, mut search) =
+        let (mut fields, mut search) =
             (CollectionServiceClient::new(self.link()), SearchServiceClient::new(self.link()));
         let mut to = SubscriptionServiceClient::new(self.link());
         match rpc {
-            "LearnVector" => {
-                vectors.learn_vector(pb::LearnVectorRequest { collection, ..Default::default() }).await.map(drop)
+            "LearnProjection" => {
+                fields.learn_projection(pb::LearnProjectionRequest { collection, ..Default::default() }).await.map(drop)
             }
             "GetProjection" => {
-                vectors.get_projection(pb::GetProjectionRequest { collection, ..Default::default() }).await.map(drop)
+                fields.get_projection(pb::GetProjectionRequest { collection, ..Default::default() }).await.map(drop)
             }
             "Recommend" => search.recommend(pb::RecommendRequest { collection, ..Default::default() }).await.map(drop),
             "CreateSubscription" => to

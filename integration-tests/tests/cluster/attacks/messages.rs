@@ -121,7 +121,7 @@ pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
 /// Sends messages of 30 MiB that consist of empty parts, four of each kind at once.
 pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
     // Each message repeats an empty field 2. For a search it is in an InCondition, within SearchRequest.query (2), Query.filter
-    // (6) and Filter.is_in (2).
+    // (6) and Filter.in (2).
     let (search, batch, put) =
         ("/omma.v1.SearchService/Search", "/omma.v1.SearchService/BatchSearch", "/omma.v1.ImageService/PutImages");
     for (path, within) in [(batch, &[][..]), (search, &[0x12, 0x32, 0x12]), (put, &[])] {
@@ -223,7 +223,7 @@ pub(crate) async fn many_queries(client: &Client) -> Result<String> {
 
 /// Sends filters that are nested too deeply: for the server (9 levels), for Protobuf (60), and for any recursive code (100,000).
 pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
-    // Keys of Filter.negation, Query.filter and SearchRequest.query: the field's number, and the wire type 2 (length-delimited).
+    // Keys of Filter.not, Query.filter and SearchRequest.query: the field's number, and the wire type 2 (length-delimited).
     let [negation, filter, query] = [7u8, 6, 2].map(|field| field << 3 | 2);
     let mut grpc = tonic::client::Grpc::new(channel(cluster.address()?)?);
     let mut answers = Vec::new();

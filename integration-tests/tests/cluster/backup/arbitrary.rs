@@ -27,8 +27,8 @@ const SHAPES: [Shape; 9] = [
     |rng, _| some(rng, MAX_ATTRIBUTES),
     |rng, _| largest(some(rng, MAX_ATTRIBUTES - 2)),
     |rng, _| largest([("tags".to_owned(), strings((0..MAX_LIST_STRINGS).map(|_| text(rng, 9))))].into()),
-    // A client may use the name of the attribute that Omma adds.
-    |rng, _| largest([("omma.colours".to_owned(), value(rng))].into()),
+    // A client may use the name of an attribute that files know.
+    |rng, _| largest([("width".to_owned(), value(rng))].into()),
     |_, until| [(until.to_owned(), timestamp(SystemTime::now().into()))].into(),
     |_, until| [(until.to_owned(), timestamp((SystemTime::now() + Duration::from_secs(86_400)).into()))].into(),
     |_, until| [(until.to_owned(), string("2001-01-01T00:00:00Z"))].into(),
@@ -82,10 +82,10 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
     let picture_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
     CollectionOptions {
         vector_space: (n > 1).then_some(space),
-        vectors: Vec::new(),
+        fields: Vec::new(),
         quantization: if quantized { quantization } else { Quantization::Unspecified },
         without_thumbnails: without_thumbnails && n != 1,
-        keep_places: links,
+        keep_gps: links,
         picture_url: if links { picture_url } else { String::new() },
         expiry_attribute: if expires { text(rng, 20) } else { String::new() },
     }

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use omma_client::CollectionChanges;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::Reason;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_proto::v1::BackupImage;
+use omma_proto::v1::{BackupImage, BackupValue};
 use rustix::fs::{Mode, OFlags};
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ async fn start(name: &str) -> Result<Cluster> {
 
 /// Runs a backup, and `change` after the snapshots for `folder` were taken and before they are read. The backup looks for
 /// the manifests of both groups in between, and waits there because they are named pipes.
-async fn during(backup: Command, folder: &Path, change: impl AsyncFnOnce() -> Result<()>) -> Result<Output> {
+pub(crate) async fn during(backup: Command, folder: &Path, change: impl AsyncFnOnce() -> Result<()>) -> Result<Output> {
     let pipes = ["group-1.json", "group-2.json"].map(|name| folder.join(name));
     std::fs::create_dir_all(folder)?;
     ensure!(Command::new("mkfifo").args(&pipes).status()?.success());
@@ -40,7 +41,7 @@ async fn during(backup: Command, folder: &Path, change: impl AsyncFnOnce() -> Re
     running.await?
 }
 
-fn printed(output: &Output) -> Result<Value> {
+pub(crate) fn printed(output: &Output) -> Result<Value> {
     serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
@@ -117,8 +118,8 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     ensure!(backups.succeed(&cluster, &["restore", "--from", &one]).await?["collection"] == "a");
     backups.succeed(&cluster, &["restore", "--from", &format!("{all}/collections/a"), "--as", "b"]).await?;
 
-    let image =
-        BackupImage { id: "2".into(), embedding: [1f32, 0.0].map(f32::to_le_bytes).concat(), ..Default::default() };
+    let value = BackupValue { field: "default".into(), value: Embeddings::from(vec![1.0, 0.0]).to_value() };
+    let image = BackupImage { id: "2".into(), values: vec![value], ..Default::default() };
     let late = omma.restore_images(&first, vec![image]).await.err().context("it went to the new collection")?;
     ensure!(late.reason() == Some(Reason::CollectionNotFound), "{late}");
     Ok(())

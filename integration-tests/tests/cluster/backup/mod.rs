@@ -2,7 +2,7 @@
 //! damaged files, and after interruptions.
 
 mod arbitrary;
-mod identity;
+pub(crate) mod identity;
 mod keep;
 mod restorable;
 
@@ -29,23 +29,23 @@ const DIMENSION: usize = 64;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Location of a test's backups.
-struct Backups {
+pub(crate) struct Backups {
     folder: PathBuf,
     /// The object store, if the backups are not in a folder.
     store: Option<ObjectStore>,
 }
 
 impl Backups {
-    fn in_folder(folder: &Path) -> Self {
+    pub(crate) fn in_folder(folder: &Path) -> Self {
         Self { folder: folder.to_owned(), store: None }
     }
 
-    fn folder(&self, name: &str) -> PathBuf {
+    pub(crate) fn folder(&self, name: &str) -> PathBuf {
         self.store.as_ref().map_or_else(|| self.folder.join(name), |store| store.folder(name))
     }
 
     /// The backup's location for the command line.
-    fn place(&self, name: &str) -> Result<String> {
+    pub(crate) fn place(&self, name: &str) -> Result<String> {
         match self.store {
             Some(_) => Ok(format!("s3://{}/{name}", ObjectStore::BUCKET)),
             None => Ok(text(&self.folder(name))?.to_owned()),
@@ -57,7 +57,7 @@ impl Backups {
         Ok(format!("{}/{}", self.place(name)?, text(Path::new(file.file_name().context("no name")?))?))
     }
 
-    fn omma(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
+    pub(crate) fn omma(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
         let mut command = Command::new(binary("omma")?);
         command.args(["--json", "--endpoint", &format!("http://{}", cluster.address()?)]).args(arguments);
         command.envs(self.store.iter().flat_map(ObjectStore::environment));
@@ -68,7 +68,7 @@ impl Backups {
         output(self.omma(cluster, arguments)?).await
     }
 
-    async fn succeed(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
+    pub(crate) async fn succeed(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
         let output = self.run(cluster, arguments).await?;
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.success(), "{arguments:?}: {said}");

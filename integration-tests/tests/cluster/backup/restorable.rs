@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{ListOptions, Omma};
+use omma_common::embeddings::Embeddings;
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_DIMENSION};
+use omma_common::schema::values::of_attributes;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{Alias, AttributeValue, BackupImage, Collection, CountImagesResponse, Image};
+use omma_proto::v1::{Alias, AttributeValue, BackupImage, BackupValue, Collection, CountImagesResponse, Image};
+use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage};
 use rand::RngExt;
 
@@ -71,12 +74,15 @@ async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Re
     let (omma, place) = (connect(&cluster).await?, backups.place("a")?);
     let collection = cluster.client()?.create("a", Some(MAX_DIMENSION)).await?;
     let text = AttributeValue { kind: Some(Kind::StringValue("x".repeat(MAX_ATTRIBUTE_BYTES - 16))) };
-    let image = BackupImage {
-        embedding: (0..MAX_DIMENSION).flat_map(|n| f32::from(n == 0).to_le_bytes()).collect(),
-        attributes: [("a".to_owned(), text)].into(),
-        thumbnail: vec![7; 1 << 20],
-        ..BackupImage::default()
-    };
+    // Floats take twice the bytes of what a put stores.
+    let embedding = Embeddings::from(Vec::from_iter((0..MAX_DIMENSION).map(|n| f32::from(n == 0)))).to_message(false);
+    let values = [
+        ("default", embedding.encode_to_vec().into()),
+        ("omma.attributes", of_attributes([("a".to_owned(), text)].into(), Default::default())),
+        ("omma.thumbnail", vec![7; 1 << 20].into()),
+    ];
+    let values = values.map(|(field, value)| BackupValue { field: field.into(), value }).into();
+    let image = BackupImage { values, ..BackupImage::default() };
     for id in 0..20 {
         omma.restore_images(&collection, vec![BackupImage { id: id.to_string(), ..image.clone() }]).await?;
     }
@@ -122,8 +128,8 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
     (settings.name, settings.uid, settings.create_time) = Default::default();
     // These include expired images until they are deleted.
     (settings.image_count, settings.digest, settings.thumbnail_bytes, settings.memory_bytes) = Default::default();
-    settings.vectors.iter_mut().for_each(|vector| vector.image_count = None);
-    let options = ListOptions { include_embedding: true, include_thumbnail: true, ..ListOptions::default() };
+    settings.fields.iter_mut().for_each(|field| field.image_count = None);
+    let options = ListOptions { include_embeddings: true, include_thumbnail: true, ..ListOptions::default() };
     let mut images = Vec::new();
     let take = |image| {
         images.push(image);

@@ -24,13 +24,15 @@ const COLLECTION: &str = "bounds";
 const BYTES: usize = 100_000;
 const ENTRIES: usize = 5_000;
 /// The fields that may have more, which get twelve times as much.
-const LARGE_FIELDS: [&str; 4] = ["picture", "thumbnail", "session_tokens", "omma.v1.SessionToken.value"];
+const LARGE_FIELDS: [&str; 4] =
+    ["picture", "omma.v1.BackupValue.value", "session_tokens", "omma.v1.SessionToken.value"];
 
 fn too_many(field: &FieldDescriptor, usually: usize) -> usize {
     match field.full_name() {
         "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
-        "omma.v1.Projection.numbers" => return 17 << 20,
-        "omma.v1.LearnVectorRequest.labels" => return MAX_LABELS + 1,
+        "omma.v1.Projection.weights" => return 17 << 20,
+        "omma.v1.NewImage.carry_over" => return 3 << 20,
+        "omma.v1.LearnProjectionRequest.labels" => return MAX_LABELS + 1,
         _ => {}
     }
     let is_large = LARGE_FIELDS.contains(&field.name()) || LARGE_FIELDS.contains(&field.full_name());
@@ -46,8 +48,8 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "Embedding" => vec![("values", Value::List(vec![Value::F32(1.0)]))],
         "AttributeValue" => vec![("integer_value", Value::I64(1))],
         "NewImage" => vec![("id", name), ("embedding", nested(kind, "embedding"))],
-        "BackupImage" => vec![("id", name), ("embedding", Value::Bytes(1f32.to_le_bytes().to_vec().into()))],
-        "Query" | "WeightedTarget" => vec![("embedding", nested(kind, "embedding"))],
+        "BackupImage" => vec![("id", name)],
+        "Query" | "Term" => vec![("embedding", nested(kind, "embedding"))],
         "Filter" => vec![("exists", nested(kind, "exists"))],
         "SessionToken" => vec![("value", Value::Bytes(Bytes::from_static(&[1])))],
         "VectorSpace" => vec![("id", name), ("dimension", one)],
@@ -57,12 +59,15 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "BatchSearchRequest" => vec![("queries", Value::List(vec![nested(kind, "queries")]))],
         "DeleteMatchingImagesRequest" => vec![("filter", nested(kind, "filter"))],
         "ModelFile" => vec![("path", name), ("digest", Value::Bytes(vec![0; 32].into()))],
-        "NewVector" => vec![("vector_space", nested(kind, "vector_space"))],
-        "AddVectorRequest" => vec![("vector", nested(kind, "vector"))],
-        "DropVectorRequest" => vec![("vector", name)],
-        "BackupEmbedding" => vec![("vector", text("default"))],
-        "ListCopiesRequest" => vec![("reference", text(COLLECTION))],
-        "LearnVectorRequest" => vec![("label_attribute", name)],
+        "Field" => vec![("vector_space", nested(kind, "vector_space"))],
+        "AddFieldRequest" => vec![("field", nested(kind, "field"))],
+        "DropFieldRequest" | "GetProjectionRequest" => vec![("field", name)],
+        "BackupValue" => vec![("field", text("omma.thumbnail"))],
+        "RestoreCollectionRequest" => vec![("metadata", nested(kind, "metadata"))],
+        "BackupMetadata" => vec![("collection", nested(kind, "collection"))],
+        "LoadModelRequest" | "DeleteModelRequest" => vec![("model", text("another"))],
+        "CompareCollectionsRequest" => vec![("reference", text(COLLECTION))],
+        "LearnProjectionRequest" => vec![("label_attribute", name)],
         "RecommendRequest" => vec![("likes", Value::List(vec![name]))],
         "CreateSubscriptionRequest" => vec![("embedding", nested(kind, "embedding")), ("min_score", Value::F32(0.0))],
         "GetImageRequest" => vec![("id", name)],
@@ -72,13 +77,18 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
     let common = [
         ("collection", text(COLLECTION)),
         ("name", text("another")),
+        ("alias", text("another")),
         ("attribute", text("a")),
         ("subscription", text("a")),
         ("ids", Value::List(vec![text("a")])),
         ("node", text("nobody:1")),
         ("group_count", Value::U32(1)),
     ];
-    let common = common.into_iter().filter(|(field, _)| kind.get_field_by_name(field).is_some());
+    // The collection of a backup's metadata is a message.
+    let fits = |(field, value): &(&str, Value)| {
+        kind.get_field_by_name(field).is_some_and(|own| value.is_valid_for_field(&own))
+    };
+    let common = common.into_iter().filter(fits);
     common.chain(values).for_each(|(field, value)| message.set_field_by_name(field, value));
     message
 }
@@ -129,8 +139,10 @@ fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String,
         };
         for (path, value) in values {
             let mut message = sample(kind);
-            // A subscription has one of these, which no oneof says.
-            if kind.name() == "CreateSubscriptionRequest" && ["picture", "text", "image_id"].contains(&field.name()) {
+            // These take the place of the embedding, which no oneof says.
+            if let ("CreateSubscriptionRequest", "picture" | "text" | "image_id") | ("Query", "terms") =
+                (kind.name(), field.name())
+            {
                 message.clear_field_by_name("embedding");
             }
             message.set_field(&field, value);
@@ -145,7 +157,7 @@ fn oversized_maps(values: &FieldDescriptor, entries: usize, within: &[&str]) -> 
     let many = (0..entries).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
     let mut all = vec![(String::new(), Value::Map(many.collect()))];
     all.push(("[key]".to_owned(), map("0".repeat(BYTES), valid(&values.kind()))));
-    // The name of the collection's vector.
+    // The name of the collection's field.
     let entry = |(path, value)| (format!("[\"default\"]{path}"), map("default".into(), value));
     all.extend(oversized(values, within).into_iter().map(entry));
     all

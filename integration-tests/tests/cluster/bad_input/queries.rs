@@ -1,6 +1,7 @@
 //! Invalid queries and filters.
 
 use anyhow::{Context, Result};
+use omma_client::query::using;
 use omma_common::error::Reason;
 use omma_integration_tests::client::by_vector;
 use omma_integration_tests::cluster::Cluster;
@@ -23,6 +24,10 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
         (with(vector(&[0.0; 4])), InvalidEmbedding, "query.embedding"),
         (with(Some(Target::ImageId(String::new()))), InvalidArgument, "query.image_id"),
         (with(Some(Target::ImageId("x".repeat(257)))), InvalidArgument, "query.image_id"),
+        (Query { terms: vec![Term::default()], ..with(None) }, InvalidArgument, "query.terms[0]"),
+        (Query { terms: vec![Term::default()], ..good.clone() }, InvalidArgument, "query.terms"),
+        (using(good.clone(), [("other", 1.0)]), Reason::FieldNotFound, "query.fields[0].name"),
+        (using(good.clone(), [("default", 0.0)]), InvalidArgument, "query.fields[0].weight"),
         (Query { k: 1001, ..good.clone() }, InvalidArgument, "query.k"),
         (Query { k: u32::MAX, ..good.clone() }, InvalidArgument, "query.k"),
         (Query { min_relevance: Some(-0.1), ..good.clone() }, InvalidArgument, "query.min_relevance"),
@@ -63,19 +68,19 @@ fn bad_filters() -> [(Filter, &'static str); 9] {
     let all_of = |filters| of(Condition::AllOf(FilterList { filters }));
     let values = (0..257).map(value).collect();
     let list = attribute_value::Kind::StringListValue(StringList::default());
-    let deep = (0..8).fold(exists("a"), |inner, _| of(Condition::Negation(Box::new(inner))));
+    let deep = (0..8).fold(exists("a"), |inner, _| of(Condition::Not(Box::new(inner))));
     [
         (Filter::default(), "query.filter"),
         (exists(""), "query.filter.exists.attribute"),
         (equals(None), "query.filter.equals.value"),
         (equals(Some(AttributeValue { kind: Some(list) })), "query.filter.equals.value"),
-        (of(Condition::IsIn(InCondition { attribute: "a".to_owned(), values })), "query.filter.is_in.values"),
+        (of(Condition::In(InCondition { attribute: "a".to_owned(), values })), "query.filter.in.values"),
         (
             of(Condition::Range(RangeCondition { attribute: "a".to_owned(), ..Default::default() })),
             "query.filter.range",
         ),
         (all_of(vec![exists("a"), Filter::default()]), "query.filter.all_of.filters[1]"),
         (all_of(vec![exists("a"); 64]), "query.filter"),
-        (deep, "query.filter.negation.negation.negation.negation.negation.negation.negation.negation"),
+        (deep, "query.filter.not.not.not.not.not.not.not.not"),
     ]
 }

@@ -31,11 +31,11 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
         Refusal::of_call(client.images().batch_get_images(batch).await),
         Refusal::of_call(client.delete(&name, &["a"]).await),
         Refusal::of_call(stream.await),
-        Refusal::of_call(client.collections().get_collection(GetCollectionRequest { name: name.clone() }).await),
+        Refusal::of_call(client.collections().get_collection(GetCollectionRequest { collection: name.clone() }).await),
         Refusal::of_call(
             client
                 .collections()
-                .delete_collection(DeleteCollectionRequest { name: name.clone(), ..Default::default() })
+                .delete_collection(DeleteCollectionRequest { collection: name.clone(), ..Default::default() })
                 .await,
         ),
     ];
@@ -86,13 +86,13 @@ async fn bad_collections_are_refused_by_field() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     let space = |id: &str, dimension| Some(VectorSpace { id: id.to_owned(), dimension });
     let create = |name: &str, vector_space| CreateCollectionRequest {
-        name: name.to_owned(),
+        collection: name.to_owned(),
         vector_space,
         ..CreateCollectionRequest::default()
     };
     let mut collections = client.collections();
     for name in ["", "-a", "_a", "Upper", "white space", "ümlaut", &"a".repeat(65), "../etc"] {
-        Refusal::of_call(collections.create_collection(create(name, None)).await)?.is(InvalidArgument, "name")?;
+        Refusal::of_call(collections.create_collection(create(name, None)).await)?.is(InvalidArgument, "collection")?;
     }
     for dimension in [0, 8193] {
         let outcome = collections.create_collection(create("dimension", space("s", dimension))).await;

@@ -1,7 +1,7 @@
 //! A user finds duplicates, and decides about them.
 
 use anyhow::{Result, ensure};
-use omma_client::proto::{CopyKind, NewImage};
+use omma_client::proto::{DuplicateKind, NewImage};
 use omma_client::{ReadOptions, image_from_embedding, image_from_picture};
 use omma_integration_tests::pictures::jpeg;
 use serde_json::{Value, json};
@@ -48,6 +48,7 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     home.says("duplicates separate 1.jpg 1-part.jpg", "no duplicates")?;
     home.says("duplicates hide --all", "3 images")?;
     home.fails("duplicates hide 2.jpg", "no group")?;
+    home.fails("duplicates hide 1-small.jpg", "no image to stand in")?;
     home.says("index shots --replace", "")?;
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
@@ -57,6 +58,7 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     ensure!((hits(&home, "")?, hits(&home, " --hidden")?) == (3, 6));
 
     home.says("delete 1-small.jpg", "")?;
+    ensure!(hits(&home, "")? == 5, "nothing stands in for the hidden ones until the next job");
     home.says("duplicates", "")?;
     ensure!(hits(&home, "")? == 3, "a picture is shown again once its kept copy is gone");
     home.says("delete 1.jpg", "")?;
@@ -72,7 +74,7 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
     let home = start("copies").await?;
-    let found = home.json("search --copies shots/1-part.jpg")?["copies"].take();
+    let found = home.json("search --copies shots/1-part.jpg")?["duplicates"].take();
     ensure!(all(&found, "/relation/kind") == ["identical", "part_of", "part_of", "part_of", "part_of"], "{found}");
     ensure!(found[1]["relation"]["is_whole"] == true, "{found}");
     home.says("search --copies --id 2.jpg", "no copy")?;
@@ -80,11 +82,11 @@ async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
 
     let omma = home.client().await?;
     let asking =
-        |id, seed| anyhow::Ok(NewImage { find_copies: true, ..image_from_picture(id, jpeg(&scene(seed), 40)?) });
+        |id, seed| anyhow::Ok(NewImage { find_duplicates: true, ..image_from_picture(id, jpeg(&scene(seed), 40)?) });
     let put = omma.put_images("photos", vec![asking("known", 2)?, asking("unknown", 4)?]).await?;
     let kinds =
-        |at: usize| put[at].copies.iter().map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()));
-    ensure!(kinds(0).eq([("2.jpg", CopyKind::SamePicture)]) && kinds(1).count() == 0, "{put:?}");
+        |at: usize| put[at].duplicates.iter().map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()));
+    ensure!(kinds(0).eq([("2.jpg", DuplicateKind::SamePicture)]) && kinds(1).count() == 0, "{put:?}");
 
     home.says("model add tiny/dinov2", "")?;
     home.says("collection create test --model dinov2", "")?;
@@ -92,8 +94,8 @@ async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
     let leaks = home.json("duplicates -c test --in photos")?;
     ensure!((all(&leaks["images"], "/id"), &leaks["checked_count"]) == (vec![json!("leaked")], &json!(2)), "{leaks}");
 
-    let options = ReadOptions { include_embedding: true, ..ReadOptions::default() };
-    let values = omma.get_image("photos", "3.jpg", &options).await?.embedding.unwrap_or_default().values;
+    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
+    let values = omma.get_image("photos", "3.jpg", &options).await?.embeddings["efficientnet-lite0"].values.clone();
     omma.put_images("photos", ["a", "b"].map(|id| image_from_embedding(id, values.clone())).into()).await?;
     home.says("duplicates --kind identical --csv", "a,b,false,first_id,,identical")?;
     Ok(())

@@ -33,7 +33,7 @@ async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
     let job_id = omma.find_duplicates("photos").await?.job_id;
     let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;
     ensure!(job.state() == JobState::Done, "{job:?}");
-    Ok(omma.list_duplicates("photos", CopyKind::Unspecified, String::new()).await?.groups)
+    Ok(omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.groups)
 }
 
 async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
@@ -82,7 +82,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     };
     cluster.wait_until("a fourth group", PATIENCE, has_moved).await?;
     ensure!(
-        omma.list_duplicates("photos", CopyKind::Unspecified, String::new()).await?.groups == expected,
+        omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.groups == expected,
         "after a move"
     );
     ensure!(groups(&omma).await? == expected, "once more");
@@ -105,7 +105,7 @@ async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result
     raw.decide_duplicates(hide.clone()).await?;
     omma.decide_duplicates(DecideDuplicatesRequest { show: ids, ..about }).await?;
     raw.decide_duplicates(hide).await?;
-    let counts = omma.list_duplicates("photos", CopyKind::Unspecified, String::new()).await?.counts;
+    let counts = omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.counts;
     ensure!(counts.iter().all(|count| count.hidden_count == 0), "{counts:?}");
     Ok(())
 }

@@ -49,7 +49,7 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
 
     // A file's date never lets an image expire.
     home.fails("collection update photos --expiry-attribute taken", "choose another name")?;
-    home.says("collection update photos --keep-places", "keeps where")?;
+    home.says("collection update photos --keep-gps", "keeps where")?;
     put(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
     let hit = &home.json("search pictures/0.jpg")?["hits"][0];
@@ -80,7 +80,7 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     home.write("in/trip/a.xmp", xmp(r#"xmp:Rating="5""#))?;
     home.says("index in", "1 with new attributes, 1 unchanged")?;
     std::fs::rename(home.folder.join("in/trip"), home.folder.join("in/moved"))?;
-    home.says("collection update photos --keep-places", "photos")?;
+    home.says("collection update photos --keep-gps", "photos")?;
     home.says("index in --prune --reencode", "1 new")?;
     ensure!(home.ids(&format!("rating = 5 and folder = 'moved' and {MUNICH}")).await? == ["moved/a.jpg"]);
     ensure!(home.ids("place within 1 m of (1.5, 2.5)").await? == ["b.jpg"]);

@@ -16,21 +16,21 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
     let again = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
     ensure!(!again.contains("Handing"), "{again}");
 
-    for (flags, vectors) in
+    for (flags, fields) in
         [("", json!(["siglip"])), (" --model efficientnet-lite0,siglip:2", json!([BUILT_IN, "siglip"]))]
     {
         let answer = home.json(&format!("search pictures/3.jpg{flags}"))?;
-        ensure!(answer["vectors"] == vectors && answer["hits"][0]["id"] == "3.jpg", "{answer}");
+        ensure!(answer["fields"] == fields && answer["hits"][0]["id"] == "3.jpg", "{answer}");
     }
     let labels: String = (0..PICTURES).map(|n| format!("{n}.jpg,class{}\n", n % 2)).collect();
     std::fs::write(home.folder.join("labels.csv"), format!("file,label\n{labels}"))?;
     let report = home.json("eval labels.csv --worst 0 --model siglip,efficientnet-lite0")?;
     let runs = report["runs"].as_array().into_iter().flatten();
-    let runs: Vec<_> = runs.map(|run| json!([run["vectors"][0]["name"], run["vectors"][1]["name"]])).collect();
+    let runs: Vec<_> = runs.map(|run| json!([run["fields"][0]["name"], run["fields"][1]["name"]])).collect();
     ensure!(json!(runs) == json!([["siglip", null], [BUILT_IN, null], ["siglip", BUILT_IN]]), "{report}");
     home.says("status", "ready, default")?;
 
-    // Without its first vector, the collection still follows renamed and new files.
+    // Without its first field, the collection still follows renamed and new files.
     home.says("collection drop-model photos efficientnet-lite0", "The default is siglip")?;
     std::fs::rename(home.folder.join("pictures/0.jpg"), home.folder.join("pictures/moved.jpg"))?;
     home.draw(PICTURES)?;
@@ -85,7 +85,7 @@ async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
     waiting.signal("INT")?;
     said(&waiting, "Job 1 goes on").await?;
     let jobs = home.json("jobs")?;
-    ensure!(jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["vector"] == "slow", "{jobs}");
+    ensure!(jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow", "{jobs}");
 
     home.says("jobs resume 1", "fill slow")?;
     home.says("jobs wait 1", "slow has seen every image in photos (6)")?;

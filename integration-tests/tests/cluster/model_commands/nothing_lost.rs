@@ -2,13 +2,13 @@
 
 use anyhow::{Context, Result, ensure};
 use omma_client::proto::NewImage;
-use omma_client::{ReadOptions, amendment};
+use omma_client::{ReadOptions, with_embedding};
 
 use super::{Home, said};
 
-/// The embedding of the supplied vector `own` that an image has.
+/// The embedding of the supplied field `own` that an image has.
 async fn own(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
-    let options = ReadOptions { include_embedding: true, ..ReadOptions::default() };
+    let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
     let mut images = home.client().await?.batch_get_images("photos", vec![id.to_owned()], &options).await?;
     Ok(images.pop().context("no such image")?.embeddings.remove("own").map(|embedding| embedding.values))
 }
@@ -17,9 +17,10 @@ async fn own(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
 async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
     let home = Home::start("supplied").await?;
     home.says("collection create photos", "photos")?;
-    home.says("collection add-vector photos own --dimension 2", "(supplied)")?;
+    home.says("collection add-field photos own --dimension 2", "(supplied)")?;
     let supplied = [("0.jpg", [1.0, 0.0]), ("1.jpg", [0.0, 1.0]), ("2.jpg", [-1.0, 0.0]), ("3.jpg", [0.0, -1.0])];
-    let images = supplied.map(|(id, values)| NewImage { amend: false, ..amendment(id, "own", values.into()) });
+    let images = supplied
+        .map(|(id, values)| with_embedding(NewImage { id: id.into(), ..NewImage::default() }, "own", values.into()));
     home.client().await?.put_images("photos", images.into()).await?;
     home.says("index pictures", "2 new")?;
 

@@ -86,7 +86,7 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
     let lines = std::fs::read_to_string(secured.file("keys"))?;
     std::fs::write(secured.file("keys"), format!("{lines}{}\n{}\n", others[0].line, others[1].line))?;
     let (folder, mut admin) = (models::tiny("dinov2"), cluster.client()?.models());
-    let load = LoadModelRequest { name: "m".to_owned(), files: models::files(&folder)?.files().to_vec() };
+    let load = LoadModelRequest { model: "m".to_owned(), files: models::files(&folder)?.files().to_vec() };
     let part = |file: &ModelFile| -> Result<_> {
         let data = std::fs::read(folder.join(&file.path))?;
         Ok(UploadModelFileRequest { digest: file.digest.clone(), size_bytes: file.size_bytes, offset: 0, data })
@@ -95,7 +95,7 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
         let client = Client::with_key(secured.channel(cluster.address()?)?, &other.key)?;
         let may_list = async |_: &Cluster, _| Ok(client.models().list_models(ListModelsRequest {}).await?);
         cluster.wait_until("the key is valid", PATIENCE, may_list).await?;
-        let delete = DeleteModelRequest { name: "m".to_owned(), ..Default::default() };
+        let delete = DeleteModelRequest { model: "m".to_owned(), ..Default::default() };
         Refusal::of_call(client.models().upload_model_file(part(&load.files[0])?).await)?
             .is(Reason::PermissionDenied, "")?;
         Refusal::of_call(client.models().load_model(load.clone()).await)?.is(Reason::PermissionDenied, "")?;

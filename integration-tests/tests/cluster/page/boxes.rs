@@ -38,7 +38,7 @@ const RECORD: &str = "(() => {
 
 /// Whether the outline in an element is within two pixels of the hit's box, wherever the browser has put the picture.
 const FITS: &str = "((selector) => {
-    const [image, line] = ['img', '.located i'].map((part) => document.querySelector(`${selector} ${part}`));
+    const [image, line] = ['img', '.verified i'].map((part) => document.querySelector(`${selector} ${part}`));
     const [space, drawn, style] = [image.getBoundingClientRect(), line.getBoundingClientRect(), getComputedStyle(image)];
     const scales = [space.width / image.naturalWidth, space.height / image.naturalHeight];
     const scale = style.objectFit === 'cover' ? Math.max(...scales) : Math.min(...scales);
@@ -58,7 +58,7 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     browser.evaluate(RECORD).await?;
     browser.drag(".picture", [0.15, 0.15], [0.9, 0.9]).await?;
     let sent = browser.wait("JSON.parse(sent)").await?;
-    ensure!(sent["like"] == "scene" && sent["box"].is_array() && sent["picture"].is_null(), "{sent}");
+    ensure!(sent["image_id"] == "scene" && sent["box"].is_array() && sent["picture"].is_null(), "{sent}");
     browser.wait(&format!("{FITS}('.hit') && location.search.includes('part=')")).await?;
 
     browser.evaluate("location.reload()").await?;

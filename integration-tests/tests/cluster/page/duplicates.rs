@@ -38,7 +38,7 @@ const CARDS: &str = "[...document.querySelectorAll('.card')]
     .map((card) => `${card.querySelector('.file').textContent} ${card.querySelector('b').textContent}`).join()";
 
 /// The images that a search finds.
-const FOUND: &str = "fetch('v1/collections/twice/search?like=d').then((answer) => answer.json())
+const FOUND: &str = "fetch('v1/collections/twice/search?image_id=d').then((answer) => answer.json())
     .then(({ hits }) => hits.map(({ id }) => id).filter((id) => id !== 'd').sort().join())";
 const ALL: &str = "a,a <i>2,b,b2,c,c2";
 

@@ -19,7 +19,7 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     // The browser's own reader of server-sent events.
     let listen =
         "window.heard = []; window.source = new EventSource('v1/collections/inside/subscriptions/scene/stream');
-        source.onmessage = ({ data }) => heard.push(JSON.parse(data).id); 1";
+        source.onmessage = ({ data }) => heard.push(JSON.parse(data).image_id); 1";
     browser.evaluate(listen).await?;
     for (id, arrived, heard) in [("one", "one", "one"), ("<b>", "<b>,one", "one,<b>")] {
         browser.evaluate(&format!("{COPY}('{id}')")).await?;
@@ -28,6 +28,6 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     accessibility::check(browser, "the live wall").await?;
 
     browser.open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene&more=strip&less=%3Cb%3E")).await?;
-    browser.wait(&format!("{SHOWN} === 'one' && document.querySelector('.hit').hit.because_of === 'scene'")).await?;
+    browser.wait(&format!("{SHOWN} === 'one' && document.querySelector('.hit').hit.seed_id === 'scene'")).await?;
     Ok(())
 }

@@ -22,7 +22,7 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
     let note = browser.wait("document.querySelector('#left-out:not([hidden])').textContent").await?;
     ensure!(note == "tiny has not seen 1 picture yet.", "{note}");
     browser.wait(&format!("{HITS} === 2")).await?;
-    let is_of_tiny = "fetch('v1/collections/several/search?like=0&vector=tiny').then((answer) => answer.json())
+    let is_of_tiny = "fetch('v1/collections/several/search?image_id=0&field=tiny').then((answer) => answer.json())
         .then(({ hits }) => hits[0].relevance === document.querySelector('.hit').hit.relevance)";
     ensure!(browser.evaluate(is_of_tiny).await? == true, "the relevance is that of another model");
     accessibility::check(&mut browser, "a search while a model is added").await?;
@@ -51,7 +51,7 @@ pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>)
     Ok(())
 }
 
-/// Expects a vector `mine` with embeddings of the caller, whose hits have no relevance.
+/// Expects a field `mine` with embeddings of the caller, whose hits have no relevance.
 pub(crate) async fn without_relevance(port: u16) -> Result<()> {
     let Some(mut browser) = Browser::start(390, 800).await? else { return Ok(()) };
     browser.open(&format!("http://127.0.0.1:{port}/?collection=several&like=0&alike=1")).await?;

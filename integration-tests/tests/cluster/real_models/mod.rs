@@ -41,8 +41,9 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
     for (photo, theirs) in &expected[model] {
         client.store("photos", vec![picture_image(photo, std::fs::read(folder.join(photo))?.into())], PATIENCE).await?;
         let stored =
-            omma.get_image("photos", photo, &ReadOptions { include_embedding: true, ..Default::default() }).await?;
-        let cosine: f32 = stored.embedding.context("no embedding")?.values.iter().zip(theirs).map(|(a, b)| a * b).sum();
+            omma.get_image("photos", photo, &ReadOptions { include_embeddings: true, ..Default::default() }).await?;
+        let ours = stored.embeddings.into_values().next().context("no embedding")?;
+        let cosine: f32 = ours.values.iter().zip(theirs).map(|(a, b)| a * b).sum();
         note!("{model} in {precision}, {photo}: cosine {cosine:.4} to transformers");
         ensure!(cosine >= least_cosine, "{model} in {precision}, {photo}: {cosine}");
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use omma_common::duplicates::relation::inverse;
 use omma_decode::{Decode, catch_panic};
 use omma_likeness::{Kind, Likeness, Picture, compare, locate};
-use omma_proto::v1::{BoundingBox, CopyKind, Difference, Relation};
+use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
 use omma_sandbox::Work;
 use quick_cache::unsync::Cache;
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ impl Request {
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Reply {
-    kind: CopyKind,
+    kind: DuplicateKind,
     is_whole: bool,
     is_edited: [bool; 2],
     transform: [f32; 6],
@@ -69,9 +69,9 @@ impl From<Likeness> for Reply {
         });
         let is_whole = kind == Kind::SecondIsPart;
         let kind = match kind {
-            Kind::SamePicture => CopyKind::SamePicture,
-            Kind::FirstIsPart | Kind::SecondIsPart => CopyKind::PartOf,
-            Kind::AnotherShot => CopyKind::AnotherShot,
+            Kind::SamePicture => DuplicateKind::SamePicture,
+            Kind::FirstIsPart | Kind::SecondIsPart => DuplicateKind::PartOf,
+            Kind::AnotherShot => DuplicateKind::AnotherShot,
         };
         Self { kind, is_whole, is_edited, transform, differences: differences.collect(), agreement }
     }
@@ -80,13 +80,13 @@ impl From<Likeness> for Reply {
 impl Reply {
     /// The first picture lies in this box of the second.
     fn of_part([left, top, width, height]: [f32; 4]) -> Self {
-        let (kind, transform) = (CopyKind::PartOf, [width, 0.0, 0.0, height, left, top]);
+        let (kind, transform) = (DuplicateKind::PartOf, [width, 0.0, 0.0, height, left, top]);
         Self { kind, is_whole: false, is_edited: [false; 2], transform, differences: Vec::new(), agreement: 1.0 }
     }
 
     /// `None` if the reply makes no sense.
     pub(super) fn checked(mut self) -> Option<Comparison> {
-        let (back, is_part) = (inverse(self.transform)?, self.kind == CopyKind::PartOf);
+        let (back, is_part) = (inverse(self.transform)?, self.kind == DuplicateKind::PartOf);
         self.differences.sort_unstable();
         self.differences.dedup();
         let relation = Relation {
@@ -98,7 +98,8 @@ impl Reply {
             other_is_edited: self.is_edited[1],
             differences: self.differences.into_iter().map(Into::into).collect(),
         };
-        let is_possible = matches!(self.kind, CopyKind::SamePicture | CopyKind::PartOf | CopyKind::AnotherShot);
+        let is_possible =
+            matches!(self.kind, DuplicateKind::SamePicture | DuplicateKind::PartOf | DuplicateKind::AnotherShot);
         is_possible.then_some(Comparison { relation, agreement: self.agreement })
     }
 }
@@ -180,10 +181,10 @@ mod tests {
         };
         let (turned, expected) = ([0.0, 0.5, -0.25, 0.0, 0.75, 0.125], [0.5, 0.125, 0.25, 0.5]);
         for (is_whole, transform) in [(false, turned), (true, inverse(turned).unwrap())] {
-            let found = reply(CopyKind::PartOf, is_whole, transform).checked().unwrap().relation.r#box.unwrap();
+            let found = reply(DuplicateKind::PartOf, is_whole, transform).checked().unwrap().relation.r#box.unwrap();
             assert_eq!([found.left, found.top, found.width, found.height], expected);
         }
-        assert!(reply(CopyKind::Identical, false, turned).checked().is_none(), "only digests can tell");
-        assert!(reply(CopyKind::SamePicture, false, [0.0; 6]).checked().is_none());
+        assert!(reply(DuplicateKind::Identical, false, turned).checked().is_none(), "only digests can tell");
+        assert!(reply(DuplicateKind::SamePicture, false, [0.0; 6]).checked().is_none());
     }
 }

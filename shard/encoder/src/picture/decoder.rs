@@ -22,6 +22,8 @@ use crate::pipeline::Encoded;
 
 /// No thumbnail has more, even without compression.
 const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
+/// Nor has one more when it is decoded.
+const MAX_PIXEL_BYTES: usize = 4 << 20;
 
 /// What is wanted of a picture.
 #[derive(Serialize, Deserialize)]
@@ -38,6 +40,8 @@ pub(crate) struct Options {
     /// Only this part counts as the picture.
     pub(crate) crop: Option<Window>,
     pub(crate) thumbnail: bool,
+    /// The decoded picture, which is a thumbnail, in place of another one.
+    pub(crate) pixels: bool,
 }
 
 /// The input for one run of a model.
@@ -48,11 +52,13 @@ pub(crate) struct Input {
     pub(crate) numbers: Vec<f32>,
 }
 
-/// The bytes beside it are the pixels of each view that is shown, and then the thumbnail.
+/// The bytes beside it are the pixels of each view that is shown, and then the thumbnail or the decoded picture.
 #[derive(Serialize, Deserialize)]
 struct Reply {
     /// The picture's width and height, from which its views follow.
     size: (u32, u32),
+    /// Those of the decoded picture, which may be smaller.
+    decoded_size: (u32, u32),
     /// For each view of each model, whether it shows something.
     is_shown: Vec<bool>,
     colours: Vec<String>,
@@ -89,14 +95,22 @@ impl Decoder {
     ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
         let input_bytes: usize = request.models.iter().map(|(steps, _)| MAX_REGIONS * steps.bytes()).sum();
         let (time_limit, deadline) = (self.time_limit, deadline.instant().into_std());
-        let max_reply_bytes = (input_bytes + if request.options.thumbnail { MAX_THUMBNAIL_BYTES } else { 0 }) as u64;
+        let most_rest = match request.options {
+            Options { pixels: true, .. } => MAX_PIXEL_BYTES,
+            Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
+        };
+        let max_reply_bytes = (input_bytes + most_rest) as u64;
         let task = Task { request, file, is_same_file: false, time_limit, deadline, max_reply_bytes, reserve };
         let (reply, bytes) = self.sandbox.run(task).map_err(|failure| failed(failure, time_limit))?;
-        let Reply { size, is_shown, colours, facts } = reply.map_err(not_decoded)?;
+        let Reply { size, decoded_size: (width, height), is_shown, colours, facts } = reply.map_err(not_decoded)?;
         let mut rest = &bytes[..];
-        let inputs = inputs(request, size, is_shown, &mut rest).filter(|_| rest.len() <= MAX_THUMBNAIL_BYTES);
+        let nonsense = || failed(Failure::Crashed("its answer makes no sense".to_owned()), time_limit);
         let inputs =
-            inputs.ok_or_else(|| failed(Failure::Crashed("its answer makes no sense".to_owned()), time_limit))?;
+            inputs(request, size, is_shown, &mut rest).filter(|_| rest.len() <= most_rest).ok_or_else(nonsense)?;
+        if request.options.pixels {
+            let pixels = RgbImage::from_raw(width, height, rest.to_vec()).filter(|_| width.min(height) > 0);
+            return Ok((inputs, Encoded { pixels: pixels.ok_or_else(nonsense)?, ..Encoded::default() }));
+        }
         let (colours, file_attributes) = (named_colours::known(&colours), file_attributes::from_json(&facts));
         Ok((inputs, Encoded { thumbnail: rest.to_vec().into(), colours, file_attributes, ..Encoded::default() }))
     }
@@ -174,7 +188,7 @@ impl Prepare {
         reserve: &mut dyn FnMut(u64),
         bytes: &mut Vec<u8>,
     ) -> Result<Reply, DecodeError> {
-        let Options { crop, thumbnail } = request.options;
+        let Options { crop, thumbnail, pixels: wants_pixels } = request.options;
         let side = |(steps, framing): &(Preprocessing, Framing)| steps.min_side() as f32 / framing.least_side();
         // Also without a thumbnail, so that the same file always gives the same embedding.
         let needed = request.models.iter().map(side).fold(thumbnail::SHORT_SIDE as f32, f32::max);
@@ -203,11 +217,15 @@ impl Prepare {
             }
         }
         let (pixels, profile) = (&picture.pixels, picture.colours.as_ref());
-        if thumbnail {
+        if wants_pixels && pixels.len() > MAX_PIXEL_BYTES {
+            return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
+        } else if wants_pixels {
+            bytes.extend_from_slice(pixels);
+        } else if thumbnail {
             bytes.extend(thumbnail::thumbnail(file, pixels, profile, &mut self.0).map_err(not_prepared)?);
         }
         let colours = named_colours::dominant(pixels, profile).into_iter().map(str::to_owned).collect();
-        Ok(Reply { size, is_shown, colours, facts: picture.facts })
+        Ok(Reply { size, decoded_size: pixels.dimensions(), is_shown, colours, facts: picture.facts })
     }
 }
 

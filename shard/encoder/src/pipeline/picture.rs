@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use omma_common::boxes;
 use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_common::telemetry::TracePoint;
 use omma_common::vector::{InvalidVector, normalise};
-use omma_common::{boxes, regions};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::Encoded;
@@ -80,13 +81,13 @@ impl Decoded {
     /// Adds the `embedding`, of unit length, that the first input has got.
     pub(super) fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
         let Some(Input { model, view, .. }) = self.inputs.pop_front() else { return Ok(()) };
-        let numbers = &mut self.encoded.embeddings[model];
+        let Embeddings { whole, parts } = &mut self.encoded.embeddings[model];
         match view {
-            View::Published => *numbers = embedding,
-            View::Part(window) => regions::push(numbers, boxes::from_array(window), &embedding),
+            View::Published => *whole = embedding,
+            View::Part(window) => parts.push((boxes::from_array(window), embedding)),
             View::Squashed => {
-                numbers.iter_mut().zip(&embedding).for_each(|(sum, new)| *sum += SQUASHED_SHARE * (new - *sum));
-                normalise(numbers, embedding.len())?;
+                whole.iter_mut().zip(&embedding).for_each(|(sum, new)| *sum += SQUASHED_SHARE * (new - *sum));
+                normalise(whole, embedding.len())?;
             }
         }
         Ok(())

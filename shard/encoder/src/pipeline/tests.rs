@@ -13,7 +13,10 @@ use crate::picture::preprocess::{Filter, Preprocessing, Resize};
 mod several_models;
 
 fn published(models: usize, thumbnail: bool) -> Order {
-    Order { framings: vec![crate::Framing::Published; models], options: crate::Options { crop: None, thumbnail } }
+    Order {
+        framings: vec![crate::Framing::Published; models],
+        options: crate::Options { crop: None, thumbnail, pixels: false },
+    }
 }
 
 /// Answers `[mean of the picture, 1]`, after a pause; remembers the sizes of its batches.
@@ -133,7 +136,7 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
         calls.spawn(async move {
             let encoded = pipeline.encode(picture(gray), Flow::COMMON, soon()).await.unwrap();
             let mean = f32::from(gray + 50);
-            assert!((encoded.embeddings[0][0] - mean / mean.hypot(1.0)).abs() < 1e-6, "{gray}: {encoded:?}");
+            assert!((encoded.embeddings[0].whole[0] - mean / mean.hypot(1.0)).abs() < 1e-6, "{gray}: {encoded:?}");
         });
     }
     calls.join_all().await;

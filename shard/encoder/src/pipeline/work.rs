@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_sandbox::Clock;
 
@@ -62,8 +63,12 @@ impl Shared {
                         DECODE_SECONDS.observe_duration(decode);
                     }
                     let _turn = ticket.models.iter().any(|model| model.setup.shared_cores).then_some(turn);
-                    let encoded =
-                        Encoded { decode, queue, embeddings: vec![Vec::new(); ticket.models.len()], ..encoded };
+                    let encoded = Encoded {
+                        decode,
+                        queue,
+                        embeddings: vec![Embeddings::default(); ticket.models.len()],
+                        ..encoded
+                    };
                     Decoded { inputs, spent: Duration::ZERO, encoded, ticket, queued_at: end, _turn }.pass_on();
                 }
                 Err(error) => ticket.answer(Err(error)),

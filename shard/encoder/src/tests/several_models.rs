@@ -16,7 +16,7 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
     let together = encoder.encode(picture.clone(), &models, Flow::COMMON, deadline(), false).await.unwrap();
     for (model, embedding) in models.iter().zip(together.embeddings) {
         let alone = encoder.encode(picture.clone(), std::slice::from_ref(model), Flow::COMMON, deadline(), false);
-        assert_eq!(alone.await.unwrap().embeddings.concat(), embedding);
+        assert_eq!(alone.await.unwrap().embeddings[0], embedding);
         assert_eq!(encoder.encode_in_background(picture.clone(), model, deadline()).await.unwrap(), embedding);
     }
     assert_eq!(models[0].counters().images, 3);

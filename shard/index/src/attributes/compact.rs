@@ -11,12 +11,21 @@ use super::{AttributeIndex, Inserted};
 /// Fewer removed records never trigger a compaction.
 const MIN_REMOVED: usize = 4096;
 
-/// A record that was inserted during a compaction.
-pub(super) struct Added {
-    pub(super) key: u64,
-    pub(super) id: String,
-    pub(super) inserted: Option<Inserted>,
-    pub(super) attributes: BTreeMap<String, AttributeValue>,
+/// What has happened during a compaction.
+pub(super) enum Change {
+    Added {
+        key: u64,
+        id: String,
+        inserted: Option<Inserted>,
+        attributes: BTreeMap<String, AttributeValue>,
+    },
+    Updated {
+        key: u64,
+        old: BTreeMap<String, AttributeValue>,
+        new: BTreeMap<String, AttributeValue>,
+    },
+    /// All records have lost this attribute.
+    Dropped(String),
 }
 
 /// Renumbers the rows without the removed ones, once these are at least half of all. For a background thread: takes about half a second
@@ -27,8 +36,8 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     }
     let (living, keys, numbering, names) = {
         let mut index = index.write();
-        index.added = Some(Vec::new());
-        (index.living.clone(), index.keys.clone(), index.numbering, index.fields.keys().cloned().collect::<Vec<_>>())
+        index.changes = Some(Vec::new());
+        (index.living.clone(), index.keys.clone(), index.numbering, index.columns.keys().cloned().collect::<Vec<_>>())
     };
     let mut new_rows = vec![None; keys.len()];
     (0..).zip(&living).for_each(|(new, old)| new_rows[old as usize] = Some(new));
@@ -40,18 +49,18 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
         ..AttributeIndex::default()
     };
     for name in names {
-        let copy = index.read().fields.get(&name).cloned();
+        let copy = index.read().columns.get(&name).cloned();
         // Records that were inserted meanwhile have no new number yet.
-        if let Some(mut field) = copy
-            && field.renumber(&new_rows)
+        if let Some(mut column) = copy
+            && column.renumber(&new_rows)
         {
-            compacted.fields.insert(name, field);
+            compacted.columns.insert(name, column);
         }
     }
     let mut index = index.write();
-    let added = index.added.take().unwrap_or_default();
+    let changes = index.changes.take().unwrap_or_default();
     if index.numbering == numbering {
-        compacted.catch_up(&index, &living, added);
+        compacted.catch_up(&index, &living, changes);
         std::mem::swap(&mut *index, &mut compacted);
     }
     // Drops the old index after the lock was released.
@@ -64,13 +73,19 @@ impl AttributeIndex {
         rows - living >= MIN_REMOVED.max(living)
     }
 
-    /// Applies the changes of `index` since its rows `living` were read: inserts `added`, and removes what was removed.
-    fn catch_up(&mut self, index: &Self, living: &RoaringBitmap, added: Vec<Added>) {
+    /// Repeats the `changes` of `index` since its rows `living` were read, and removes what was removed.
+    fn catch_up(&mut self, index: &Self, living: &RoaringBitmap, changes: Vec<Change>) {
         let removed = living - &index.living;
         removed.iter().for_each(|row| self.remove(index.keys.key(row)));
-        for new in added {
-            if index.keys.row_of(new.key).is_some_and(|row| index.living.contains(row)) {
-                self.add(new.key, &new.id, new.inserted, &new.attributes);
+        let lives = |key| index.keys.row_of(key).is_some_and(|row| index.living.contains(row));
+        for change in changes {
+            match change {
+                Change::Added { key, id, inserted, attributes } if lives(key) => {
+                    self.add(key, &id, inserted, &attributes)
+                }
+                Change::Added { .. } => {}
+                Change::Updated { key, old, new } => self.update_again(key, old, new),
+                Change::Dropped(name) => self.remove_attribute(&name),
             }
         }
     }

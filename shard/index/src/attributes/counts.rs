@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::hash::Hash;
 
-use omma_common::per_value::{StringDigest, TieBreak, string_digest, tie_break};
+use omma_common::attribute_keys::{StringDigest, TieBreak, string_digest, tie_break};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 use prost_types::Timestamp;
 
-use super::field::Field;
+use super::column::Column;
 use super::ordered::Ordered;
 use super::{AttributeIndex, Selection};
 
@@ -46,8 +46,8 @@ impl AttributeIndex {
     /// The `most` most frequent values of an attribute among the selected records, with their counts, and whether there are more values.
     /// The selection must be current.
     pub fn counts(&self, attribute: &str, selection: &Selection, most: usize) -> (Vec<(CountedValue, u64)>, bool) {
-        let Some(field) = self.fields.get(attribute) else { return (Vec::new(), false) };
-        let mut counts = field_counts(field, selection, &self.keys);
+        let Some(column) = self.columns.get(attribute) else { return (Vec::new(), false) };
+        let mut counts = column_counts(column, selection, &self.keys);
         let truncated = counts.len() > most;
         if truncated {
             counts.select_nth_unstable_by_key(most, |(value, count)| (Reverse(*count), value.tie_break()));
@@ -58,22 +58,22 @@ impl AttributeIndex {
     }
 }
 
-fn field_counts(field: &Field, selection: &Selection, keys: &super::keys::Keys) -> Vec<(CountedValue, u64)> {
+fn column_counts(column: &Column, selection: &Selection, keys: &super::keys::Keys) -> Vec<(CountedValue, u64)> {
     let rows = &selection.rows;
     let known = |kind| CountedValue::Known(AttributeValue { kind: Some(kind) });
     let mut counts = Vec::new();
-    for (value, posting) in [(false, &field.falses), (true, &field.trues)] {
+    for (value, posting) in [(false, &column.falses), (true, &column.trues)] {
         counts.push((known(Kind::BoolValue(value)), (posting.to_rows() & rows).len()));
     }
-    for (text, posting) in &field.strings {
+    for (text, posting) in &column.strings {
         let (count, first) = posting.among(rows);
         counts.extend(first.map(|row| (CountedValue::StringOf(keys.key(row), *text), count)));
     }
     let count = |row: u32| rows.contains(row);
-    counts.extend(scalars(&field.integers, count, |n| n).into_iter().map(|(n, c)| (known(Kind::IntegerValue(n)), c)));
-    let floats = scalars(&field.floats, count, |x| (x.0 + 0.0).to_bits());
+    counts.extend(scalars(&column.integers, count, |n| n).into_iter().map(|(n, c)| (known(Kind::IntegerValue(n)), c)));
+    let floats = scalars(&column.floats, count, |x| (x.0 + 0.0).to_bits());
     counts.extend(floats.into_iter().map(|(bits, c)| (known(Kind::FloatValue(f64::from_bits(bits))), c)));
-    let times = scalars(&field.times, count, |t| t).into_iter();
+    let times = scalars(&column.times, count, |t| t).into_iter();
     counts.extend(times.map(|((seconds, nanos), c)| (known(Kind::TimestampValue(Timestamp { seconds, nanos })), c)));
     counts.retain(|(_, count)| *count > 0);
     counts

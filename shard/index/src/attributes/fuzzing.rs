@@ -12,9 +12,9 @@ pub fn attributes(bytes: &[u8]) {
     let Ok(mut index) = AttributeIndex::restore(bytes) else { return };
     index.remove(4096);
     let index = RwLock::new(index);
-    let first = exported(&index, u64::MAX);
+    let first = exported(&index);
     let again = AttributeIndex::restore(&first[..]).unwrap_or_else(|e| panic!("{e}"));
-    assert!(exported(&RwLock::new(again), u64::MAX).len() == first.len(), "another length");
+    assert!(exported(&RwLock::new(again)).len() == first.len(), "another length");
     let mut index = index.into_inner();
     if let Some(next) = index.last_key().map_or(Some(1), |last| last.checked_add(1)) {
         index.insert(next, &Default::default());
@@ -26,8 +26,8 @@ pub fn attributes(bytes: &[u8]) {
 ///
 /// # Panics
 /// If the index is compacted meanwhile.
-pub fn exported(index: &RwLock<AttributeIndex>, watermark: u64) -> Vec<u8> {
+pub fn exported(index: &RwLock<AttributeIndex>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    export(index, watermark, &mut bytes).unwrap_or_else(|e| panic!("{e}"));
+    export(index, &mut bytes).unwrap_or_else(|e| panic!("{e}"));
     bytes
 }

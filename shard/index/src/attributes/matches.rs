@@ -18,7 +18,7 @@ pub fn matches(filter: &Filter, attributes: &BTreeMap<String, AttributeValue>) -
         Some(Condition::Equals(c)) => {
             attributes.get(&c.attribute).zip(c.value.as_ref()).is_some_and(|(stored, wanted)| equal(stored, wanted))
         }
-        Some(Condition::IsIn(c)) => {
+        Some(Condition::In(c)) => {
             attributes.get(&c.attribute).is_some_and(|stored| c.values.iter().any(|wanted| equal(stored, wanted)))
         }
         Some(Condition::Range(c)) => {
@@ -29,7 +29,7 @@ pub fn matches(filter: &Filter, attributes: &BTreeMap<String, AttributeValue>) -
         Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
         Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, attributes)),
         Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, attributes)),
-        Some(Condition::Negation(part)) => !matches(part, attributes),
+        Some(Condition::Not(part)) => !matches(part, attributes),
     }
 }
 

@@ -1,15 +1,15 @@
 //! The attribute index of one collection in one replica: finds the records that satisfy a filter.
 //!
-//! Each record is a row, numbered in the order of insertion. Each attribute is a [`field::Field`]: bitmaps of the rows with a string or
+//! Each record is a row, numbered in the order of insertion, and keeps it when its attributes change. Each attribute is a [`column::Column`]: bitmaps of the rows with a string or
 //! bool, and sorted lists of numbers and timestamps with their rows. Removed rows stay in these until [`compact()`] runs; results only
 //! have rows that are in the bitmap `living`. The index knows keys, ids and attributes only: no stores, vectors or Raft.
 //!
 //! [`matches()`] evaluates a filter for a single record, and must agree with the index.
 
 mod bounds;
+mod column;
 mod compact;
 mod counts;
-mod field;
 #[doc(hidden)]
 pub mod fuzzing;
 mod ids;
@@ -21,6 +21,7 @@ mod places;
 mod posting;
 mod selection;
 mod stored;
+mod update;
 
 #[cfg(test)]
 mod random;
@@ -29,20 +30,18 @@ mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_proto::v1::filter::Condition;
-use omma_proto::v1::{AttributeValue, Filter};
-use prost_types::Timestamp;
-use roaring::RoaringBitmap;
-
-use compact::Added;
-use field::Field;
-use ids::Ids;
-use keys::Keys;
-
+use column::Column;
+use compact::Change;
 pub use compact::compact;
 pub use counts::CountedValue;
+use ids::Ids;
+use keys::Keys;
 pub use matches::matches;
+use omma_proto::v1::filter::Condition;
+use omma_proto::v1::{AttributeValue, Filter};
 pub use order::{INSERTION, Inserted, Order, PageOptions, SortKey};
+use prost_types::Timestamp;
+use roaring::RoaringBitmap;
 pub use selection::Selection;
 pub use stored::export;
 
@@ -52,11 +51,11 @@ pub struct AttributeIndex {
     keys: Keys,
     ids: Ids,
     living: RoaringBitmap,
-    fields: HashMap<String, Field>,
+    columns: HashMap<String, Column>,
     /// Changes when rows are renumbered.
     numbering: u64,
-    /// Records that were inserted during the running compaction.
-    added: Option<Vec<Added>>,
+    /// What has changed during the running compaction, but for removals.
+    changes: Option<Vec<Change>>,
 }
 
 impl AttributeIndex {
@@ -88,19 +87,19 @@ impl AttributeIndex {
         }
         let Some(row) = self.keys.row_of(key) else { return };
         self.living.insert(row);
-        if let Some(added) = &mut self.added {
-            added.push(Added { key, id: id.to_owned(), inserted, attributes: attributes.clone() });
+        if let Some(changes) = &mut self.changes {
+            changes.push(Change::Added { key, id: id.to_owned(), inserted, attributes: attributes.clone() });
         }
         for (name, value) in attributes {
-            match self.fields.get_mut(name) {
-                Some(field) => field.insert(row, value),
-                None => self.fields.entry(name.clone()).or_default().insert(row, value),
+            match self.columns.get_mut(name) {
+                Some(column) => column.insert(row, value),
+                None => self.columns.entry(name.clone()).or_default().insert(row, value),
             }
         }
         if let Some(inserted) = inserted {
-            let field = self.fields.entry(INSERTION.to_owned()).or_default();
-            field.times.insert(inserted.as_time(), row);
-            field.present.insert(row);
+            let column = self.columns.entry(INSERTION.to_owned()).or_default();
+            column.times.insert(inserted.as_time(), row);
+            column.present.insert(row);
         }
     }
 
@@ -131,20 +130,38 @@ impl AttributeIndex {
         Selection { rows: self.rows(filter) & &self.living, keys: self.keys.clone(), numbering: self.numbering }
     }
 
-    /// Whether a record of the selection was removed after it was made.
-    pub fn has_lost_of(&self, selection: &Selection) -> bool {
-        self.numbering != selection.numbering || !selection.rows.is_subset(&self.living)
+    /// As [`AttributeIndex::select`]; `None` if no record satisfies the filter. Then it is quicker.
+    pub fn select_any(&self, filter: &Filter) -> Option<Selection> {
+        let rows = Some(self.rows(filter) & &self.living).filter(|rows| !rows.is_empty())?;
+        Some(Selection { rows, keys: self.keys.clone(), numbering: self.numbering })
+    }
+
+    /// Keeps in a current `selection` only the records whose ids are wanted. Visits each of them.
+    pub fn retain_ids(&self, selection: &mut Selection, is_wanted: impl Fn(&str) -> bool) {
+        let is_wanted = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&is_wanted);
+        selection.rows = selection.rows.iter().filter(is_wanted).collect();
+    }
+
+    /// The different integers that the records of a current `selection` have in an attribute, ascending.
+    pub fn integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
+        let all = self.columns.get(attribute).into_iter().flat_map(|column| column.integers.all());
+        let mut found: Vec<i64> =
+            all.filter(|(_, row)| selection.rows.contains(*row)).map(|(value, _)| value).collect();
+        // The standard sort detects two sorted runs and merges them.
+        found.sort();
+        found.dedup();
+        found
     }
 
     /// Whether a record has a time up to `until` in an attribute. Takes microseconds.
     pub fn has_time_until(&self, attribute: &str, until: &Timestamp) -> bool {
         let lives = |row| self.living.contains(row);
-        self.fields.get(attribute).is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
+        self.columns.get(attribute).is_some_and(|f| f.times.any_until((until.seconds, until.nanos), lives))
     }
 
     /// Whether a record has an attribute. Takes microseconds.
     pub fn has_any(&self, attribute: &str) -> bool {
-        self.fields.get(attribute).is_some_and(|field| field.present.among(&self.living).0 > 0)
+        self.columns.get(attribute).is_some_and(|column| column.present.among(&self.living).0 > 0)
     }
 
     /// Number of records with keys above `after`, up to `last`. Takes microseconds.
@@ -154,28 +171,28 @@ impl AttributeIndex {
 
     /// Approximate memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let fields = self.fields.iter().map(|(name, field)| name.capacity() + field.memory_bytes());
-        self.keys.memory_bytes() + self.ids.memory_bytes() + self.living.serialized_size() + fields.sum::<usize>()
+        let columns = self.columns.iter().map(|(name, column)| name.capacity() + column.memory_bytes());
+        self.keys.memory_bytes() + self.ids.memory_bytes() + self.living.serialized_size() + columns.sum::<usize>()
     }
 
     /// The rows that satisfy the filter, including removed ones.
     fn rows(&self, filter: &Filter) -> RoaringBitmap {
-        let field = |name: &str| self.fields.get(name);
+        let column = |name: &str| self.columns.get(name);
         let count = self.keys.len();
         match &filter.condition {
             None => self.living.clone(),
             Some(Condition::Text(_)) => Default::default(),
             Some(Condition::Equals(c)) => {
-                let equal = |f: &Field| c.value.as_ref().map(|value| f.equal_to(value, count));
-                field(&c.attribute).and_then(equal).unwrap_or_default()
+                let equal = |f: &Column| c.value.as_ref().map(|value| f.equal_to(value, count));
+                column(&c.attribute).and_then(equal).unwrap_or_default()
             }
-            Some(Condition::IsIn(c)) => {
-                let any = |f: &Field| c.values.iter().fold(RoaringBitmap::new(), |all, v| all | f.equal_to(v, count));
-                field(&c.attribute).map(any).unwrap_or_default()
+            Some(Condition::In(c)) => {
+                let any = |f: &Column| c.values.iter().fold(RoaringBitmap::new(), |all, v| all | f.equal_to(v, count));
+                column(&c.attribute).map(any).unwrap_or_default()
             }
-            Some(Condition::Range(c)) => field(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
-            Some(Condition::Exists(c)) => field(&c.attribute).map(Field::present).unwrap_or_default(),
-            Some(Condition::Within(circle)) => places::rows(circle, field),
+            Some(Condition::Range(c)) => column(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
+            Some(Condition::Exists(c)) => column(&c.attribute).map(Column::present).unwrap_or_default(),
+            Some(Condition::Within(circle)) => places::rows(circle, column),
             Some(Condition::AllOf(list)) => {
                 let mut all = self.living.clone();
                 for part in &list.filters {
@@ -189,7 +206,7 @@ impl AttributeIndex {
             Some(Condition::AnyOf(list)) => {
                 list.filters.iter().fold(RoaringBitmap::new(), |any, part| any | self.rows(part))
             }
-            Some(Condition::Negation(part)) => &self.living - self.rows(part),
+            Some(Condition::Not(part)) => &self.living - self.rows(part),
         }
     }
 
@@ -208,7 +225,7 @@ impl AttributeIndex {
         self.ids = self.ids.renumbered(new_rows, keys.len(), new_id.as_bytes());
         self.keys = keys.into_iter().collect();
         self.living = posting::renumbered(&self.living, new_rows);
-        self.fields.retain(|_, field| field.renumber(new_rows));
+        self.columns.retain(|_, column| column.renumber(new_rows));
         self.numbering += 1;
     }
 }

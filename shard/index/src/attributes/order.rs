@@ -3,12 +3,12 @@
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 
+use omma_proto::v1::Filter;
 use roaring::RoaringBitmap;
 
 use super::AttributeIndex;
 use super::bounds::{Float, Scalar, Time};
 use super::ordered::Ordered;
-use omma_proto::v1::Filter;
 
 /// Bytes of a value in a [`SortKey`].
 const VALUE_BYTES: usize = 13;
@@ -61,13 +61,13 @@ pub struct PageOptions<'a> {
 impl AttributeIndex {
     /// A page in the order of an attribute, with the keys of its records. Visits all records that have one of the page's values.
     pub fn page(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let Some(field) = self.fields.get(order.attribute) else { return Vec::new() };
+        let Some(column) = self.columns.get(order.attribute) else { return Vec::new() };
         let selected = options.filter.map(|filter| self.rows(filter) & &self.living);
         let selected = selected.as_ref().unwrap_or(&self.living);
         let mut page = PageBuilder::new(self, options);
-        page.offer_values(&field.integers, Scalar::Integer, order.descending, selected);
-        page.offer_values(&field.floats, Scalar::Float, order.descending, selected);
-        page.offer_values(&field.times, Scalar::Time, order.descending, selected);
+        page.offer_values(&column.integers, Scalar::Integer, order.descending, selected);
+        page.offer_values(&column.floats, Scalar::Float, order.descending, selected);
+        page.offer_values(&column.times, Scalar::Time, order.descending, selected);
         page.finish()
     }
 

@@ -14,25 +14,27 @@ const MERGE_DIVISOR: usize = 512;
 /// Up to this fraction of all rows it is faster to sort the found ones than to fill a bitmap.
 const SPARSE_DIVISOR: usize = 512;
 
-/// Values of one type, each with its row.
+/// Values of one type, each with its row. A row has at most one.
 #[derive(Debug)]
 pub(super) struct Ordered<T> {
     old: Vec<(T, u32)>,
     recent: Vec<(T, u32)>,
+    /// Rows whose entries in `old` no longer count. Taking one out would move the whole list.
+    stale: RoaringBitmap,
     /// Number of rows at the start of `old` that are known to be removed.
     dead: AtomicUsize,
 }
 
 impl<T> Default for Ordered<T> {
     fn default() -> Self {
-        Self { old: Vec::new(), recent: Vec::new(), dead: AtomicUsize::new(0) }
+        Self { old: Vec::new(), recent: Vec::new(), stale: RoaringBitmap::new(), dead: AtomicUsize::new(0) }
     }
 }
 
 impl<T: Copy> Clone for Ordered<T> {
     fn clone(&self) -> Self {
         let dead = AtomicUsize::new(self.dead.load(MemoryOrdering::Relaxed));
-        Self { old: self.old.clone(), recent: self.recent.clone(), dead }
+        Self { old: self.old.clone(), recent: self.recent.clone(), stale: self.stale.clone(), dead }
     }
 }
 
@@ -45,6 +47,29 @@ impl<T: Ord + Copy> Ordered<T> {
         }
     }
 
+    /// Removes the `value` of a row, if it has that.
+    pub(super) fn remove(&mut self, value: T, row: u32) {
+        match self.recent.binary_search(&(value, row)) {
+            Ok(at) => drop(self.recent.remove(at)),
+            Err(_) => drop(self.stale.insert(row)),
+        }
+    }
+
+    /// Removes the values of `rows`, whatever they are.
+    pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) {
+        self.stale |= rows;
+        self.recent.retain(|(_, row)| !rows.contains(*row));
+        self.drop_stale();
+    }
+
+    fn drop_stale(&mut self) {
+        let stale = std::mem::take(&mut self.stale);
+        if !stale.is_empty() {
+            self.old.retain(|(_, row)| !stale.contains(*row));
+            *self.dead.get_mut() = 0;
+        }
+    }
+
     /// Adds values in any order. [`Ordered::merge`] must follow.
     pub(super) fn append(&mut self, entries: impl Iterator<Item = (T, u32)>) {
         self.old.extend(entries);
@@ -52,6 +77,7 @@ impl<T: Ord + Copy> Ordered<T> {
 
     /// Sorts all values into the long list.
     pub(super) fn merge(&mut self) {
+        self.drop_stale();
         self.old.append(&mut self.recent);
         // The standard sort detects two sorted runs and merges them.
         self.old.sort();
@@ -62,7 +88,10 @@ impl<T: Ord + Copy> Ordered<T> {
     pub(super) fn any_until(&self, limit: T, lives: impl Fn(u32) -> bool) -> bool {
         let from = self.dead.load(MemoryOrdering::Relaxed);
         let rest = &self.old[from..];
-        let dead = rest.iter().take_while(|(value, row)| *value <= limit && !lives(*row)).count();
+        let dead = rest
+            .iter()
+            .take_while(|(value, row)| *value <= limit && (!lives(*row) || self.stale.contains(*row)))
+            .count();
         // Removed rows never return, so the next call can start here.
         self.dead.fetch_max(from + dead, MemoryOrdering::Relaxed);
         rest.get(dead).is_some_and(|(value, _)| *value <= limit)
@@ -76,20 +105,15 @@ impl<T: Ord + Copy> Ordered<T> {
             let inside = &entries[entries.partition_point(|(value, _)| compare(*value) == Ordering::Less)..];
             &inside[..inside.partition_point(|(value, _)| compare(*value) == Ordering::Equal)]
         });
-        let inside = old.iter().chain(recent).map(|(_, row)| *row);
-        if (old.len() + recent.len()) * SPARSE_DIVISOR <= rows {
-            let mut few: Vec<u32> = inside.collect();
-            few.sort_unstable();
-            return few.into_iter().collect();
+        if self.stale.is_empty() {
+            return bitmap(rows, old.len() + recent.len(), old.iter().chain(recent));
         }
-        let mut bits = vec![0u8; rows.div_ceil(8)];
-        inside.for_each(|row| bits[row as usize / 8] |= 1 << (row % 8));
-        RoaringBitmap::from_lsb0_bytes(0, &bits)
+        (bitmap(rows, old.len(), old.iter()) - &self.stale) | bitmap(rows, recent.len(), recent.iter())
     }
 
     /// All values with their rows, unordered.
     pub(super) fn all(&self) -> impl Iterator<Item = (T, u32)> + '_ {
-        self.old.iter().chain(&self.recent).copied()
+        self.old.iter().filter(|(_, row)| !self.stale.contains(*row)).chain(&self.recent).copied()
     }
 
     /// Calls `each` with the values and rows of the long list, then with those of the short one. Each list is visited in order, from its
@@ -100,8 +124,11 @@ impl<T: Ord + Copy> Ordered<T> {
         skipped: impl Fn(T) -> bool,
         mut each: impl FnMut(T, u32) -> ControlFlow<()>,
     ) {
-        for entries in [&self.old, &self.recent] {
-            let each = |(value, row): &(T, u32)| each(*value, *row);
+        for (entries, is_old) in [(&self.old, true), (&self.recent, false)] {
+            let each = |(value, row): &(T, u32)| match is_old && self.stale.contains(*row) {
+                true => ControlFlow::Continue(()),
+                false => each(*value, *row),
+            };
             let _ = match descending {
                 true => entries[..entries.partition_point(|entry| !skipped(entry.0))].iter().rev().try_for_each(each),
                 false => entries[entries.partition_point(|entry| skipped(entry.0))..].iter().try_for_each(each),
@@ -111,6 +138,7 @@ impl<T: Ord + Copy> Ordered<T> {
 
     /// As [`super::posting::renumbered`].
     pub(super) fn renumber(&mut self, new_rows: &[Option<u32>]) {
+        self.drop_stale();
         for entries in [&mut self.old, &mut self.recent] {
             entries.retain_mut(|(_, row)| match new_rows.get(*row as usize).copied().flatten() {
                 Some(new) => {
@@ -127,4 +155,17 @@ impl<T: Ord + Copy> Ordered<T> {
     pub(super) fn memory_bytes(&self) -> usize {
         (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>()
     }
+}
+
+/// The rows of `count` entries. `rows`: greater than any row.
+fn bitmap<'a, T: 'a>(rows: usize, count: usize, entries: impl Iterator<Item = &'a (T, u32)>) -> RoaringBitmap {
+    let found = entries.map(|(_, row)| *row);
+    if count * SPARSE_DIVISOR <= rows {
+        let mut few: Vec<u32> = found.collect();
+        few.sort_unstable();
+        return few.into_iter().collect();
+    }
+    let mut bits = vec![0u8; rows.div_ceil(8)];
+    found.for_each(|row| bits[row as usize / 8] |= 1 << (row % 8));
+    RoaringBitmap::from_lsb0_bytes(0, &bits)
 }

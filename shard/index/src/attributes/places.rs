@@ -7,7 +7,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, WithinCondition};
 use roaring::RoaringBitmap;
 
-use super::field::Field;
+use super::column::Column;
 
 /// The mean radius of the earth.
 const EARTH_METERS: f64 = 6_371_008.8;
@@ -36,8 +36,8 @@ pub(super) fn matches(circle: &WithinCondition, attributes: &BTreeMap<String, At
 }
 
 /// The rows whose places are in the circle. Only those in its band of latitudes are computed.
-pub(super) fn rows<'a>(circle: &WithinCondition, field: impl Fn(&str) -> Option<&'a Field>) -> RoaringBitmap {
-    let [Some(latitudes), Some(longitudes)] = names(circle).map(|name| field(&name)) else {
+pub(super) fn rows<'a>(circle: &WithinCondition, column: impl Fn(&str) -> Option<&'a Column>) -> RoaringBitmap {
+    let [Some(latitudes), Some(longitudes)] = names(circle).map(|name| column(&name)) else {
         return RoaringBitmap::new();
     };
     // A little more, against rounding.
@@ -89,15 +89,15 @@ mod tests {
             places in prop::collection::vec((-95.0..95.0, -180.0..180.0), 0..200),
             (latitude, longitude, meters) in (-90.0..90.0, -180.0..180.0, 0.0..2.1e7),
         ) {
-            let (circle, mut fields) = (circle(latitude, longitude, meters), HashMap::<String, Field>::new());
+            let (circle, mut columns) = (circle(latitude, longitude, meters), HashMap::<String, Column>::new());
             let mut expected = RoaringBitmap::new();
             for (row, (north, east)) in (0..).zip(places) {
                 let value = |degrees: f64| if row % 3 == 0 { integer(degrees as i64) } else { float(degrees) };
                 let attributes: BTreeMap<_, _> = names(&circle).into_iter().zip([north, east].map(value)).collect();
-                attributes.iter().for_each(|(name, value)| fields.entry(name.clone()).or_default().insert(row, value));
+                attributes.iter().for_each(|(name, value)| columns.entry(name.clone()).or_default().insert(row, value));
                 expected.extend(matches(&circle, &attributes).then_some(row));
             }
-            prop_assert_eq!(rows(&circle, |name| fields.get(name)), expected);
+            prop_assert_eq!(rows(&circle, |name| columns.get(name)), expected);
         }
     }
 }

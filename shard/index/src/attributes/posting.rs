@@ -27,6 +27,30 @@ impl Posting {
         }
     }
 
+    /// Returns `false` if no row is left.
+    pub(super) fn remove(&mut self, row: u32) -> bool {
+        match self {
+            Self::One(own) if *own == row => *self = Self::default(),
+            Self::One(_) => {}
+            Self::Many(rows) => drop(rows.remove(row)),
+        }
+        !self.is_empty()
+    }
+
+    /// Returns `false` if no row is left.
+    pub(super) fn remove_all(&mut self, removed: &RoaringBitmap) -> bool {
+        match self {
+            Self::One(own) if removed.contains(*own) => *self = Self::default(),
+            Self::One(_) => {}
+            Self::Many(rows) => *rows -= removed,
+        }
+        !self.is_empty()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        matches!(self, Self::Many(rows) if rows.is_empty())
+    }
+
     pub(super) fn to_rows(&self) -> RoaringBitmap {
         match self {
             Self::One(row) => RoaringBitmap::from_iter([*row]),

@@ -43,7 +43,7 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
     let attribute = name(rng);
     let condition = match rng.random_range(0..kinds) {
         0 => Condition::Equals(EqualsCondition { attribute, value: Some(value(rng)) }),
-        1 => Condition::IsIn(InCondition { attribute, values: (0..3).map(|_| value(rng)).collect() }),
+        1 => Condition::In(InCondition { attribute, values: (0..3).map(|_| value(rng)).collect() }),
         2 => Condition::Exists(ExistsCondition { attribute }),
         3 | 4 => {
             let lower = match rng.random_range(0..3) {
@@ -60,7 +60,7 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
         }
         5 => Condition::AllOf(parts(rng)),
         6 => Condition::AnyOf(parts(rng)),
-        _ => Condition::Negation(Box::new(filter(rng, depth - 1))),
+        _ => Condition::Not(Box::new(filter(rng, depth - 1))),
     };
     Filter { condition: Some(condition) }
 }

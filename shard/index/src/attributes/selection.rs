@@ -8,6 +8,7 @@ use super::keys::Keys;
 use crate::AllowList;
 
 /// The records that satisfied a filter at one moment. Holds no lock.
+#[derive(Clone)]
 pub struct Selection {
     pub(super) rows: RoaringBitmap,
     pub(super) keys: Keys,
@@ -39,9 +40,19 @@ impl Selection {
         self.rows.iter().map(|row| self.keys.key(row))
     }
 
-    /// Keeps only the records whose key `is_wanted`.
-    pub fn retain(&mut self, is_wanted: impl Fn(u64) -> bool) {
-        self.rows = self.rows.iter().filter(|row| is_wanted(self.keys.key(*row))).collect();
+    /// Leaves out the records with these keys.
+    pub fn remove_keys(&mut self, keys: impl Iterator<Item = u64>) {
+        keys.filter_map(|key| self.keys.row_of(key)).for_each(|row| _ = self.rows.remove(row));
+    }
+
+    /// Leaves out the records of another selection of the same index, which may be from another moment.
+    pub fn remove_all(&mut self, other: &Self) {
+        if self.numbering == other.numbering { self.rows -= &other.rows } else { self.remove_keys(other.keys()) }
+    }
+
+    /// The records that are also in `other`, which is from the same moment.
+    pub fn intersection(&self, other: &Self) -> Self {
+        Self { rows: &self.rows & &other.rows, keys: self.keys.clone(), numbering: self.numbering }
     }
 }
 

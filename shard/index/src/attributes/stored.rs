@@ -5,18 +5,18 @@ use std::io::{Read, Write};
 
 use bytes::Bytes;
 use omma_proto::internal::v1::stored_posting::Rows;
-use omma_proto::internal::v1::{StoredAttributes, StoredField, StoredPosting};
+use omma_proto::internal::v1::{StoredAttributes, StoredColumn, StoredPosting};
 use parking_lot::RwLock;
 use prost::Message;
 use roaring::RoaringBitmap;
 
 use super::AttributeIndex;
 use super::bounds::Float;
-use super::field::Field;
+use super::column::Column;
 use super::posting::Posting;
 
-/// Earlier formats had a single piece. Such an index is rebuilt from the records.
-const FORMAT: u32 = 3;
+/// An index of another format is built again from the records.
+const FORMAT: u32 = 4;
 /// Most rows or values in a piece.
 const PIECE: usize = if cfg!(test) { 50 } else { 1 << 16 };
 
@@ -29,14 +29,13 @@ fn damaged(why: impl std::fmt::Display) -> StoredError {
     StoredError(why.to_string())
 }
 
-/// Serialises the records with keys up to `watermark`, for [`AttributeIndex::restore`]. Without a checksum. Searches and writes wait at
-/// most for the copy of one attribute. Fails if [`compact()`](super::compact()) renumbers the rows meanwhile.
-pub fn export(index: &RwLock<AttributeIndex>, watermark: u64, out: &mut dyn Write) -> std::io::Result<()> {
-    let (numbering, keys, mut living, names) = {
+/// Serialises the records for [`AttributeIndex::restore`], without a checksum. Searches and writes wait at most for the copy of one
+/// attribute, so a record that is updated meanwhile may have old and new values. Fails if [`compact()`](super::compact()) renumbers the rows meanwhile.
+pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::Result<()> {
+    let (numbering, keys, living, names) = {
         let index = index.read();
-        (index.numbering, index.keys.clone(), index.living.clone(), Vec::from_iter(index.fields.keys().cloned()))
+        (index.numbering, index.keys.clone(), index.living.clone(), Vec::from_iter(index.columns.keys().cloned()))
     };
-    living.remove_range(keys.rows_until(watermark)..);
     let unchanged = || {
         let index = Some(index.read()).filter(|index| index.numbering == numbering);
         index.ok_or_else(|| std::io::Error::other("the attribute index was compacted during its export"))
@@ -59,13 +58,13 @@ pub fn export(index: &RwLock<AttributeIndex>, watermark: u64, out: &mut dyn Writ
     let mut new_rows = vec![None; keys.len()];
     (0..).zip(&living).for_each(|(new, old)| new_rows[old as usize] = Some(new));
     for name in names {
-        let Some(mut field) = unchanged()?.fields.get(&name).cloned() else { continue };
-        if field.renumber(&new_rows) {
+        let Some(mut column) = unchanged()?.columns.get(&name).cloned() else { continue };
+        if column.renumber(&new_rows) {
             let named = |piece| StoredAttributes {
-                fields: vec![StoredField { name: name.clone(), ..piece }],
+                columns: vec![StoredColumn { name: name.clone(), ..piece }],
                 ..Default::default()
             };
-            pieces(&field).map(named).try_for_each(&mut write)?;
+            pieces(&column).map(named).try_for_each(&mut write)?;
         }
     }
     write(StoredAttributes::default())
@@ -77,18 +76,18 @@ impl AttributeIndex {
         let mut index = Self::default();
         loop {
             let piece = read_piece(&mut export)?;
-            if piece.key_steps.is_empty() && piece.fields.is_empty() {
+            if piece.key_steps.is_empty() && piece.columns.is_empty() {
                 index.living.insert_range(0..index.keys.len() as u32);
-                for field in index.fields.values_mut() {
-                    field.integers.merge();
-                    field.floats.merge();
-                    field.times.merge();
+                for column in index.columns.values_mut() {
+                    column.integers.merge();
+                    column.floats.merge();
+                    column.times.merge();
                 }
                 return Ok(index);
             }
             index.read_rows(&piece)?;
-            for stored in piece.fields {
-                read_field(index.fields.entry(stored.name.clone()).or_default(), stored, index.keys.len() as u32)?;
+            for stored in piece.columns {
+                read_column(index.columns.entry(stored.name.clone()).or_default(), stored, index.keys.len() as u32)?;
             }
         }
     }
@@ -128,28 +127,28 @@ fn write_bitmap(rows: &RoaringBitmap) -> Bytes {
 }
 
 /// The values of an attribute in pieces, without its name. The first one has its sets of rows.
-fn pieces(field: &Field) -> impl Iterator<Item = StoredField> {
+fn pieces(column: &Column) -> impl Iterator<Item = StoredColumn> {
     let [present, falses, trues] =
-        [&field.present, &field.falses, &field.trues].map(|rows| write_bitmap(&rows.to_rows()));
-    let mut strings = field.strings.iter().map(|(digest, rows)| {
+        [&column.present, &column.falses, &column.trues].map(|rows| write_bitmap(&rows.to_rows()));
+    let mut strings = column.strings.iter().map(|(digest, rows)| {
         let rows =
             if let Posting::One(row) = rows { Rows::Row(*row) } else { Rows::Bitmap(write_bitmap(&rows.to_rows())) };
         StoredPosting { digest: digest.to_vec().into(), rows: Some(rows) }
     });
-    let (mut integers, mut floats, mut times) = (field.integers.all(), field.floats.all(), field.times.all());
+    let (mut integers, mut floats, mut times) = (column.integers.all(), column.floats.all(), column.times.all());
     let values = std::iter::from_fn(move || {
-        let mut piece = StoredField { strings: strings.by_ref().take(PIECE).collect(), ..StoredField::default() };
+        let mut piece = StoredColumn { strings: strings.by_ref().take(PIECE).collect(), ..StoredColumn::default() };
         (piece.integers, piece.integer_rows) = integers.by_ref().take(PIECE).unzip();
         (piece.floats, piece.float_rows) = floats.by_ref().take(PIECE).map(|(value, row)| (value.0, row)).unzip();
         let times = times.by_ref().take(PIECE).map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
         (piece.seconds, piece.nanos, piece.time_rows) = times.collect();
-        (piece != StoredField::default()).then_some(piece)
+        (piece != StoredColumn::default()).then_some(piece)
     });
-    std::iter::once(StoredField { present, falses, trues, ..StoredField::default() }).chain(values)
+    std::iter::once(StoredColumn { present, falses, trues, ..StoredColumn::default() }).chain(values)
 }
 
-/// Adds a piece to `field`, whose sorted lists must then be merged.
-fn read_field(field: &mut Field, stored: StoredField, rows: u32) -> Result<(), StoredError> {
+/// Adds a piece to `column`, whose sorted lists must then be merged.
+fn read_column(column: &mut Column, stored: StoredColumn, rows: u32) -> Result<(), StoredError> {
     let bitmap = |bytes: &Bytes| -> Result<Posting, StoredError> {
         let found = RoaringBitmap::deserialize_from(&bytes[..]).map_err(damaged)?;
         if found.max().is_some_and(|row| row >= rows) {
@@ -165,13 +164,13 @@ fn read_field(field: &mut Field, stored: StoredField, rows: u32) -> Result<(), S
         return Err(damaged("values and rows do not agree"));
     }
     if !stored.present.is_empty() {
-        (field.present, field.falses, field.trues) =
+        (column.present, column.falses, column.trues) =
             (bitmap(&stored.present)?, bitmap(&stored.falses)?, bitmap(&stored.trues)?);
     }
-    field.integers.append(stored.integers.into_iter().zip(stored.integer_rows));
-    field.floats.append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
+    column.integers.append(stored.integers.into_iter().zip(stored.integer_rows));
+    column.floats.append(stored.floats.into_iter().map(Float).zip(stored.float_rows));
     let times = stored.seconds.into_iter().zip(stored.nanos.into_iter().map(|nanos| nanos as i32));
-    field.times.append(times.zip(stored.time_rows));
+    column.times.append(times.zip(stored.time_rows));
     for posting in stored.strings {
         let digest = posting.digest[..].try_into().map_err(|_| damaged("a string's digest is truncated"))?;
         let rows = match posting.rows {
@@ -179,7 +178,7 @@ fn read_field(field: &mut Field, stored: StoredField, rows: u32) -> Result<(), S
             Some(Rows::Bitmap(bytes)) => bitmap(&bytes)?,
             _ => return Err(damaged("a row does not exist")),
         };
-        field.strings.insert(digest, rows);
+        column.strings.insert(digest, rows);
     }
     Ok(())
 }

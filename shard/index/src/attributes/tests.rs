@@ -1,6 +1,7 @@
 //! Compares the index with a check of every record, for random records, changes and filters.
 
 mod measure;
+mod updates;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -68,7 +69,7 @@ proptest! {
                     index = compacted.into_inner();
                 }
                 _ => {
-                    let bytes = fuzzing::exported(&RwLock::new(std::mem::take(&mut index)), u64::MAX);
+                    let bytes = fuzzing::exported(&RwLock::new(std::mem::take(&mut index)));
                     let gone: BTreeSet<u64> = records.keys().copied().filter(|_| rng.random_bool(0.1)).collect();
                     records.retain(|key, _| !gone.contains(key));
                     index = AttributeIndex::restore(&bytes[..]).unwrap();
@@ -95,21 +96,20 @@ fn below(n: i64) -> Filter {
 }
 
 #[test]
-fn a_selection_detects_removed_records() {
+fn a_selection_stays_as_it_was() {
     let mut index = numbered(10_000);
-    let selection = index.select(&below(11));
-    assert_eq!((selection.len(), selection.contains(10), selection.contains(11)), (10, true, false));
+    let mut selection = index.select(&below(11));
     index.insert(20_000, &BTreeMap::new());
-    index.remove(5_000);
-    assert!(!index.has_lost_of(&selection), "the removed record was not selected");
-    index.remove(3);
-    assert!(index.has_lost_of(&selection));
-    let selection = index.select(&below(11));
-    (5_000..10_001).for_each(|key| index.remove(key));
-    assert!(!index.has_lost_of(&selection));
+    (5_000..10_001).chain([3]).for_each(|key| index.remove(key));
     let index = RwLock::new(index);
     compact(&index);
-    assert!(index.read().has_lost_of(&selection), "rows have other numbers now, so that it cannot be known");
+    assert_eq!(
+        (selection.len(), selection.contains(3), selection.contains(10), selection.contains(11)),
+        (10, true, true, false)
+    );
+    assert_ne!(selection.numbering, index.read().numbering);
+    selection.remove_all(&index.read().select(&below(6)));
+    assert_eq!(Vec::from_iter(selection.keys()), [3, 6, 7, 8, 9, 10], "the rows have other numbers now");
 }
 
 #[test]
@@ -124,7 +124,6 @@ fn removed_records_take_no_memory() {
     assert_eq!(selected(&index, &below(i64::MAX)), [20_000]);
 }
 
-/// Records come and go while a compaction runs.
 /// Searches wait for a removal. Renumbering takes long, so it is left to a compaction, for which they do not wait.
 #[test]
 fn removals_never_renumber_rows() {
@@ -134,6 +133,7 @@ fn removals_never_renumber_rows() {
     assert_eq!((index.numbering, index.keys.len()), (numbering, 10_000));
 }
 
+/// Records come, change and go while a compaction runs.
 #[test]
 fn a_compaction_keeps_concurrent_changes() {
     let seed: u64 = rand::random();
@@ -156,6 +156,11 @@ fn a_compaction_keeps_concurrent_changes() {
             let new = attributes(&mut rng);
             index.write().insert(key, &new);
             records.insert(key, new);
+            let (changed, new) = (rng.random_range(6_001..=key), attributes(&mut rng));
+            if let Some(old) = records.get_mut(&changed) {
+                index.write().update(changed, old, &new);
+                *old = new;
+            }
             let gone = rng.random_range(6_001..=key);
             index.write().remove(gone);
             records.remove(&gone);
@@ -170,21 +175,21 @@ fn a_compaction_keeps_concurrent_changes() {
 }
 
 #[test]
-fn an_export_has_the_records_up_to_the_watermark() {
+fn an_export_has_the_living_records() {
     let index = RwLock::new(numbered(100));
-    index.write().remove(7);
-    let mut back = AttributeIndex::restore(&fuzzing::exported(&index, 50)[..]).unwrap();
+    [7, 100].into_iter().for_each(|key| index.write().remove(key));
+    let mut back = AttributeIndex::restore(&fuzzing::exported(&index)[..]).unwrap();
     back.remove(9);
-    assert_eq!(selected(&back, &Filter::default()), (1..=50).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>());
+    assert_eq!(selected(&back, &Filter::default()), (1..100).filter(|k| ![7, 9].contains(k)).collect::<Vec<_>>());
     assert_eq!(selected(&back, &below(10)), [1, 2, 3, 4, 5, 6, 8]);
-    assert_eq!(back.last_key(), Some(50));
+    assert_eq!(back.last_key(), Some(99));
 }
 
 proptest! {
     /// The store has checksums. Damage that they miss is an error, or harmless.
     #[test]
     fn damaged_bytes_never_panic(at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
-        let mut bytes = fuzzing::exported(&RwLock::new(numbered(300)), u64::MAX);
+        let mut bytes = fuzzing::exported(&RwLock::new(numbered(300)));
         let at = at.index(bytes.len());
         bytes[at] = byte;
         if let Ok(index) = AttributeIndex::restore(&bytes[..]) {

@@ -2,17 +2,14 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use omma_common::topk::rank;
 
-use super::{LiveIndex, greatest_key, rows_of, shorten};
+use super::{LiveIndex, rows_of, shorten};
 use crate::part::Part;
 use crate::search::SearchSize;
 use crate::{AllowList, Candidate, IndexError, activity, share_of, validate};
 
-/// Most scans of new rows by one search, when images are replaced meanwhile.
-const MAX_RESCANS: usize = 4;
 /// Even a small part is searched with this share of the candidates: all hits may be in it.
 const MIN_SHARE: f64 = 0.1;
 
@@ -26,14 +23,13 @@ pub struct SearchOptions<'a> {
     /// The share (0 to 1) of all searched vectors that is in this index. The caller merges the results of several indexes, so that a
     /// small share needs fewer candidates.
     pub corpus_share: f64,
-    /// Return only these keys. If an image is replaced during the search, its new key is not in the list: the caller must detect that
-    /// and search again.
+    /// Return only these keys.
     pub allowed: Option<&'a dyn AllowList>,
 }
 
 impl LiveIndex {
     /// Returns the nearest vectors, best first (by score, then key): `k` and a few more, because scores are approximate and the caller
-    /// ranks them again by the exact embeddings. Blocks on computation.
+    /// ranks them again by the exact embeddings. Blocks on computation. Vectors that are inserted or removed meanwhile may be missing.
     pub fn search(&self, query: &[f32], k: usize) -> Result<Vec<Candidate>, IndexError> {
         self.search_with(query, &SearchOptions { k, accuracy: 1.0, corpus_share: 1.0, allowed: None })
     }
@@ -46,27 +42,24 @@ impl LiveIndex {
             return Ok(Vec::new());
         }
         activity::note_search();
-        let ef = self.config.effective_ef(corpus_share, accuracy);
+        let size = self.search_size(k, self.config.effective_ef(corpus_share, accuracy));
+        Ok(search_parts(&self.parts(), query, size, allowed))
+    }
+
+    /// As [`LiveIndex::search`], but compares all vectors. If very many are nearly equal, a graph may not be connected, and a search
+    /// of it finds only one component.
+    pub fn scan(&self, query: &[f32], k: usize) -> Result<Vec<Candidate>, IndexError> {
+        validate(query, self.config.dimension)?;
+        let size = self.search_size(k.max(1), self.config.expansion_search);
+        Ok(best(self.parts().iter().flat_map(|part| part.scan(query, size)).collect(), size.wanted))
+    }
+
+    fn search_size(&self, k: usize, ef: usize) -> SearchSize {
         let (ef, extra) = match self.has_codes() {
             true => shorten::search_size(k, ef),
             false => (ef, self.config.quantization.extra_candidates(k, ef)),
         };
-        let size = SearchSize { ef, wanted: k.saturating_add(extra), rows: k.saturating_add(extra) };
-        let (mut seen, mut removals) = (greatest_key(&self.parts()), self.removals.load(Ordering::Acquire));
-        let mut found = search_parts(&self.parts(), query, size, allowed);
-        for _ in 0..MAX_RESCANS {
-            let now = self.removals.load(Ordering::Acquire);
-            if allowed.is_some() || std::mem::replace(&mut removals, now) == now {
-                break;
-            }
-            // An image may have been replaced: the search skipped its old vector, and began before its new one was there.
-            let first = std::mem::replace(&mut seen, greatest_key(&self.parts()));
-            let parts = self.parts();
-            let newer = parts.iter().filter(|part| part.keys().is_some_and(|keys| *keys.end() >= first));
-            found.extend(newer.flat_map(|part| part.scan_from(query, first, size)));
-            found = best(found, size.wanted);
-        }
-        Ok(found)
+        SearchSize { ef, wanted: k.saturating_add(extra), rows: k.saturating_add(extra) }
     }
 }
 

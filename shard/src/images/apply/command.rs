@@ -1,23 +1,15 @@
 //! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognised.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use omma_common::duplicates::marks;
-use omma_common::file_attributes;
-use omma_common::ids::{FIRST_VECTOR, VectorId};
-use omma_common::projection::{is_supplied, source_of};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords, StoredVector, VectorSet,
+    DeleteRecords, ImageCommand, ImageOutcome, ImageRefusal, PutMode, PutRecord, PutRecords,
 };
-use omma_proto::v1::{AttributeValue, NamedVector};
 use prost::Message;
 
-use crate::images::colours::COLOURS;
-pub use crate::images::persist::keys::RECORDS_PER_COMMAND;
+use crate::images::store::etag::{add, add_sent};
+pub use crate::images::store::keys::RECORDS_PER_COMMAND;
 
 /// Bits of an image's fingerprint within a part. The bits above hold the image's slot.
 const PART_BITS: u32 = 52;
@@ -32,32 +24,14 @@ pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes 
     new(request_id, collection_uid, command).encode_to_vec().into()
 }
 
-/// A collection's named vectors as commands have them. `last_id` is the highest id that one of them has ever had.
-pub fn vector_set(vectors: &[NamedVector], last_id: VectorId) -> VectorSet {
-    let stored = |vector: &NamedVector| {
-        let dimension = vector.vector_space.as_ref().map_or(0, |space| space.dimension);
-        let source_id = source_of(vector, vectors).map_or(0, |source| source.id);
-        (vector.id, StoredVector { dimension, is_supplied: is_supplied(vector), source_id, ..StoredVector::default() })
-    };
-    VectorSet { last_id, vectors: vectors.iter().map(stored).collect() }
-}
-
-/// The vectors of a collection that has only ever had one, of a model.
-pub fn one_vector(dimension: u32) -> Option<VectorSet> {
-    Some(VectorSet {
-        last_id: FIRST_VECTOR,
-        vectors: [(FIRST_VECTOR, StoredVector { dimension, ..Default::default() })].into(),
-    })
-}
-
 /// Decodes a command's outcome. This process's own state machine encoded it, so invalid bytes are a bug. They are reported
 /// as a refusal.
 pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
     ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| refused(ImageRefusal::Invalid))
 }
 
-/// Fingerprint of a request, 16 bytes. It detects a request id that is reused for another request. An embedding counts
-/// only if the caller sent it: two leaders may embed one picture with a different last bit.
+/// Fingerprint of a request, 16 bytes. It detects a request id that is reused for another request. It covers what
+/// the caller has sent.
 pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
     let mut hasher = blake3::Hasher::new();
     match command {
@@ -72,13 +46,9 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
         Command::Drop(_) => add(&mut hasher, b"drop"),
         // These carry no request id.
         Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
-        Command::ForgetEvents(_) | Command::AdoptEvents(_) => {}
+        Command::ForgetEvents(_) | Command::AdoptEvents(_) | Command::SetFields(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
-}
-
-fn add(hasher: &mut blake3::Hasher, bytes: &[u8]) {
-    hasher.update(&(bytes.len() as u64).to_le_bytes()).update(bytes);
 }
 
 fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
@@ -90,47 +60,15 @@ fn add_deleted(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) {
 
 fn add_record(hasher: &mut blake3::Hasher, put: &PutRecords, record: &PutRecord) {
     add(hasher, record.id.as_bytes());
-    let is_sent = |id| put.vectors.as_ref().is_some_and(|set| is_sent(&record.content_digest, &set.vectors, id));
-    let sent = record.embeddings.iter().filter(|(id, _)| is_sent(id)).map(|(_, embedding)| embedding);
-    add_sent(hasher, &record.content_digest, sent, &record.attributes);
-    if record.amends {
-        add(hasher, b"amends");
+    if !record.intent.is_empty() {
+        return add(hasher, &record.intent);
     }
-    if let Some(mark) = &record.mark {
-        add(hasher, &mark.encode_to_vec());
+    put.schema.iter().for_each(|schema| add_sent(hasher, schema, &record.content_digest, &record.values));
+    if record.mode() == PutMode::Update {
+        add(hasher, b"update");
     }
     if let Some(etag) = &record.expected_etag {
         add(hasher, etag.as_bytes());
-    }
-}
-
-/// Whether an image's embedding of vector `id` is from a client. If not, the cluster has computed it.
-pub(super) fn is_sent(content_digest: &[u8], vectors: &BTreeMap<VectorId, StoredVector>, id: &VectorId) -> bool {
-    let (is_supplied, is_derived) = vectors.get(id).map_or((false, false), |v| (v.is_supplied, v.source_id != 0));
-    !is_derived && (content_digest.is_empty() || is_supplied)
-}
-
-/// Adds what a client has sent of an image: its picture, its embeddings and its attributes. The ids of vectors are left out,
-/// because a restore may change them.
-pub(super) fn add_sent<'a>(
-    hasher: &mut blake3::Hasher,
-    content_digest: &[u8],
-    embeddings: impl Iterator<Item = &'a Bytes> + Clone,
-    attributes: &BTreeMap<String, AttributeValue>,
-) {
-    add(hasher, content_digest);
-    hasher.update(&embeddings.clone().map(|embedding| embedding.len() as u64).sum::<u64>().to_le_bytes());
-    embeddings.for_each(|embedding| _ = hasher.update(embedding));
-    // Two leaders may see slightly different colours, too, and read more or less of the file.
-    let mut attributes = Cow::Borrowed(attributes);
-    if attributes.contains_key(file_attributes::RESERVED) {
-        file_attributes::split(attributes.to_mut());
-    }
-    let sent = attributes.iter().filter(|(name, _)| *name != COLOURS && !name.starts_with(marks::RESERVED));
-    add(hasher, &sent.clone().count().to_le_bytes());
-    for (name, value) in sent {
-        add(hasher, name.as_bytes());
-        add(hasher, &value.encode_to_vec());
     }
 }
 
@@ -171,41 +109,38 @@ pub(in crate::images) fn refused(why: ImageRefusal) -> ImageOutcome {
 
 #[cfg(test)]
 mod tests {
+    use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+
     use super::*;
-    use crate::images::colours::{self, add_colours};
+    use crate::images::tests::support::{FIRST, one_vector, put_in};
 
     fn put(change: impl FnOnce(&mut PutRecord)) -> Bytes {
-        let mut record = PutRecord {
-            id: "a".into(),
-            embeddings: [(1, vec![1, 2, 3, 4].into())].into(),
-            content_digest: vec![7].into(),
-            attributes: [("k".to_owned(), AttributeValue::default())].into(),
-            ..PutRecord::default()
-        };
+        let values = [(FIRST, vec![1, 2, 3, 4].into()), (ATTRIBUTES, vec![5].into())].into();
+        let mut record = PutRecord { id: "a".into(), values, content_digest: vec![7].into(), ..PutRecord::default() };
         change(&mut record);
-        fingerprint(&Command::Put(PutRecords {
-            vectors: one_vector(1),
-            records: vec![record],
-            ..PutRecords::default()
-        }))
+        fingerprint(&put_in(one_vector(1), vec![record]))
+    }
+
+    fn set(record: &mut PutRecord, field: u32) {
+        record.values.insert(field, vec![9; 4].into());
     }
 
     #[test]
     fn a_fingerprint_covers_exactly_what_the_caller_sent() {
         let base = put(|_| {});
-        assert_eq!(
-            put(|r| r.embeddings = [(1, vec![9; 4].into())].into()),
-            base,
-            "a picture embedded elsewhere is the same picture"
-        );
+        assert_eq!(put(|r| set(r, FIRST)), base, "a picture embedded elsewhere is the same picture");
         assert_ne!(put(|r| r.id = "b".into()), base);
         assert_ne!(put(|r| r.content_digest = vec![8].into()), base);
-        assert_ne!(put(|r| r.attributes.clear()), base);
+        assert_ne!(put(|r| set(r, ATTRIBUTES)), base);
+        assert_ne!(put(|r| r.set_mode(PutMode::Update)), base);
         assert_ne!(put(|r| r.expected_etag = Some(String::new())), base);
-        assert_eq!(put(|r| add_colours(&mut r.attributes, Some(colours::value(&["red"])))), base, "so are its colours");
+        assert_eq!(put(|r| set(r, THUMBNAIL)), base, "so is one with another thumbnail");
         let sent = put(|r| r.content_digest = Bytes::new());
         assert_ne!(sent, base);
-        let other = put(|r| (r.content_digest, r.embeddings) = (Bytes::new(), [(1, vec![9; 4].into())].into()));
+        let other = put(|r| {
+            r.content_digest = Bytes::new();
+            set(r, FIRST);
+        });
         assert_ne!(other, sent);
         let delete = |ids: &[&str]| {
             fingerprint(&Command::Delete(DeleteRecords {

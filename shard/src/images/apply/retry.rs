@@ -13,7 +13,7 @@ use prost::Message;
 use super::command::refused;
 
 /// The effect on one image: a put's effect, or whether a delete found it.
-pub(in crate::images) type Effect = i32;
+pub(super) type Effect = i32;
 
 /// Looks up a request among the `stored` outcomes with its id. Returns its outcome if the whole request was executed,
 /// or a refusal if its id belongs to another request. Otherwise returns the known effect on each image; `None`: the
@@ -68,9 +68,9 @@ pub(super) fn remaining(command: Command, known: &[Option<Effect>]) -> Option<Co
         }
         Command::Delete(mut delete) => {
             let kept: Vec<bool> = delete.ids.iter().map(|_| keep()).collect();
-            let (mut ids, mut keys) = (kept.iter(), kept.iter());
+            let (mut ids, mut versions) = (kept.iter(), kept.iter());
             delete.ids.retain(|_| *ids.next().unwrap_or(&true));
-            delete.keys.retain(|_| *keys.next().unwrap_or(&true));
+            delete.versions.retain(|_| *versions.next().unwrap_or(&true));
             Command::Delete(delete)
         }
         other => other,
@@ -100,9 +100,10 @@ pub(super) fn delete_outcome(existed: Vec<bool>) -> ImageOutcome {
 mod tests {
     use std::ops::ControlFlow::{Break, Continue};
 
-    use super::*;
     use omma_proto::internal::v1::DeleteRecords;
     use omma_proto::v1::PutEffect;
+
+    use super::*;
 
     /// The outcomes of one request. The first is this group's own.
     fn outcomes(all: &[(u8, &[u64], &[PutEffect])]) -> Vec<StoredOutcome> {

@@ -1,14 +1,14 @@
 //! Reads events: for their readers, for their removal, and for the group that takes them over.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, StoredEvent, VectorSet,
+    AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, StoredEvent,
 };
 
 use crate::group::state_machine::StateError;
-use crate::images::apply::state_machine::emptied;
-use crate::images::persist::events::{END, events_between, place_of};
-use crate::images::persist::keys::{self, RECORDS_PER_COMMAND};
+use crate::images::apply::command::RECORDS_PER_COMMAND;
 use crate::images::state::ImageState;
+use crate::images::store::events::{END, events_between, place_of};
+use crate::images::store::keys;
 use crate::store::TableView;
 
 /// Calls `each` with the head of each log from `first` to `last`, until it returns `false`. A log without one gets an empty head.
@@ -21,7 +21,7 @@ fn each_log(
     while let Some(found) = events_between(table, uid, first, last).next().transpose()? {
         let place = EventPlace { key: 0, ..place_of(&found) };
         let head = StoredEvent { place: Some(place), forgotten_key: found.forgotten_key, ..StoredEvent::default() };
-        // No record has this key.
+        // No write has this version.
         first = EventPlace { key: u64::MAX, ..place };
         if !each(head)? {
             break;
@@ -45,7 +45,7 @@ impl ImageState {
     /// The head of each log of a subscription, and up to `count` of its events after the cursor.
     pub fn events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
         let (data, uid, subscription_id) = (self.data(), after.collection_uid, after.subscription_id);
-        let (last_key, table) = (keys::record_key(data.applied(), RECORDS_PER_COMMAND - 1), data.table.view());
+        let (last_key, table) = (keys::version(data.applied(), RECORDS_PER_COMMAND - 1), data.table.view());
         let (logs, mut events) =
             ((EventPlace { subscription_id, origin: 0, key: 0 }, EventPlace { subscription_id, ..END }), Vec::new());
         each_log(&table, uid, logs, |head| {
@@ -89,12 +89,7 @@ impl ImageState {
             let events = events_between(&data.table.view(), collection.uid, first, END).take(RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
-                let vectors = collection.vectors.iter().map(|(id, vector)| (*id, emptied(vector))).collect();
-                let vectors = Some(VectorSet { last_id: collection.last_vector_id, vectors });
-                return Ok(Some((
-                    collection.uid,
-                    AdoptEvents { vectors, quantization: collection.quantization, events },
-                )));
+                return Ok(Some((collection.uid, AdoptEvents { schema: collection.schema, events })));
             }
         }
         Ok(None)

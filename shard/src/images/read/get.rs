@@ -1,49 +1,19 @@
 //! Reads by id.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use bytes::Bytes;
-use omma_common::file_attributes::{Attributes, split};
-use omma_common::ids::VectorId;
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};
+use omma_common::schema::stored::is_sent;
+use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
-use omma_proto::v1::{AttributeValue, Image};
+use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord};
 
-use crate::format::damaged;
+use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
-use crate::images::colours::COLOURS;
-use crate::images::persist::images::{ImageFields, Images};
-use crate::images::persist::keys::RecordKey;
-use crate::images::persist::records::{key_of, record};
 use crate::images::state::ImageState;
-
-/// The stored data of a picture. With these it need not be encoded again.
-#[derive(Debug, Clone, Default)]
-pub struct StoredPicture {
-    /// BLAKE3-256 of its bytes.
-    pub content_digest: Bytes,
-    /// Packed, of unit length.
-    pub embeddings: BTreeMap<VectorId, Bytes>,
-    /// Empty if the image has no thumbnail.
-    pub thumbnail: Bytes,
-    /// Value of the attribute [`COLOURS`]; `None` for images from before this attribute existed.
-    pub colours: Option<AttributeValue>,
-    /// What its file knows.
-    pub file_attributes: Attributes,
-}
+use crate::images::store::etag;
+use crate::images::{DocId, Document, Expiry, image_count_of, schema_of};
 
 impl ImageState {
-    /// Checks that the group serves the slots of all `ids`. Call this before a read. The returned function tells after
-    /// the read whether the group has served them ever since.
-    pub fn serves(&self, ids: &[String]) -> Result<impl Fn() -> bool + use<>, StateError> {
-        let (state, data) = (self.clone(), self.data());
-        let (version, slots) = (data.slots_version.now(), data.slots());
-        let are_still_served =
-            move || data.slots_version.is_unchanged_since(version) && Arc::ptr_eq(&data, &state.data());
-        let served = are_still_served() && ids.iter().all(|id| slots.is_readable(slot_of(id)));
-        served.then_some(are_still_served).ok_or(StateError::SlotsMoved)
-    }
-
     /// Whether images with these `ids` can be written now. This only avoids useless work: the decision is made when the
     /// command is applied.
     pub fn may_write(&self, ids: &[String]) -> bool {
@@ -51,34 +21,65 @@ impl ImageState {
         ids.iter().all(|id| slots.is_writable(slot_of(id)))
     }
 
-    /// The image with this id; `None` if there is none.
-    pub fn get(&self, uid: u64, id: &str, parts: ImageFields) -> Result<Option<Image>, StateError> {
-        let images = Images::view(&self.data().table, uid)?;
-        key_of(&images.table, uid, id)?.map(|key| image_with_id(&images, id, key, parts)).transpose()
-    }
-
-    /// The stored data of an image's picture; `None` unless that has this `content_digest`.
-    pub fn stored(&self, uid: u64, id: &str, content_digest: &[u8]) -> Result<Option<StoredPicture>, StateError> {
-        let images = Images::view(&self.data().table, uid)?;
-        let Some(key) = key_of(&images.table, uid, id)? else { return Ok(None) };
-        let stored = record(&images.table, uid, key)?.filter(|stored| stored.content_digest == content_digest);
-        Ok(stored.map(|stored| images.whole(key, stored)).transpose()?.map(|mut whole| StoredPicture {
-            content_digest: whole.content_digest,
-            embeddings: whole.embeddings,
-            thumbnail: whole.thumbnail,
-            file_attributes: split(&mut whole.attributes),
-            colours: whole.attributes.remove(COLOURS),
-        }))
+    /// The image with this id, with its values of some `fields`; `None` if there is none. Fails unless the group serves its slot.
+    pub fn get(&self, uid: u64, id: &str, fields: &[FieldId]) -> Result<Option<GroupImage>, StateError> {
+        self.snapshot_of(uid)?.get(id, fields, None)
     }
 }
 
-/// The image to which `images` map this id and key.
-pub(super) fn image_with_id(
-    images: &Images,
-    id: &str,
-    key: RecordKey,
-    parts: ImageFields,
-) -> Result<Image, StateError> {
-    let missing = || damaged(&format!("record of image {id:?}"), "its id points to a record that does not exist");
-    images.image(key, parts)?.ok_or_else(missing)
+impl Snapshot {
+    /// As [`ImageState::get`]; also `None` if the image has expired.
+    pub(crate) fn get(
+        &self,
+        id: &str,
+        fields: &[FieldId],
+        expiry: Option<&Expiry>,
+    ) -> Result<Option<GroupImage>, StateError> {
+        if !self.moment.slots.is_readable(slot_of(id)) {
+            return Err(StateError::SlotsMoved);
+        }
+        let Some(doc) = self.doc_of(id)? else { return Ok(None) };
+        let is_expired = match expiry {
+            Some(expiry) => expiry.includes(&self.values(doc, &[ATTRIBUTES])?),
+            None => false,
+        };
+        (!is_expired).then(|| self.image(doc, fields)).transpose()
+    }
+
+    /// The image with this id, with its values of some `fields` and their versions, whatever its slot and its expiry.
+    pub(crate) fn document(
+        &self,
+        id: &str,
+        fields: impl IntoIterator<Item = FieldId>,
+    ) -> Result<Option<Document>, StateError> {
+        self.images().find(id, fields)
+    }
+
+    /// The image of a document that an id or an index names.
+    pub(super) fn image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
+        let (images, schema) = (self.images(), schema_of(self.collection()));
+        let record = images.known_record(doc)?;
+        let sent = schema.fields.iter().filter(|(_, field)| is_sent(field, &record.content_digest)).map(|(id, _)| *id);
+        let mut values = images.with_values(doc, StoredRecord::default(), sent.chain(fields.iter().copied()))?.values;
+        let (etag, needs_picture) =
+            (etag::of(schema, &record.content_digest, &values), self.needs_picture(doc, &values)?);
+        values.retain(|field, _| fields.contains(field));
+        let StoredRecord { id, content_digest, create_micros } = record;
+        Ok(GroupImage { id, content_digest, create_micros, etag, needs_picture, values })
+    }
+
+    /// Whether a document lacks a field that no job can give it. `read` are some of its values.
+    fn needs_picture(&self, doc: DocId, read: &Values) -> Result<bool, StateError> {
+        let collection = self.collection();
+        let lacks = |field| {
+            let may_lack = image_count_of(collection, field) < collection.image_count && !read.contains_key(&field);
+            Ok::<_, StateError>(may_lack && self.images().value(field, doc)?.is_none())
+        };
+        for (id, field) in schema_of(collection).fields.range(LAST_RESERVED + 1..) {
+            if field.origin() == Origin::Picture && lacks(*id)? {
+                return lacks(THUMBNAIL);
+            }
+        }
+        Ok(false)
+    }
 }

@@ -1,18 +1,13 @@
-//! Reads of one replica: by id, lists, counts and searches.
+//! Reads of one replica. Each works on one [`snapshot`].
 
 mod batch;
 pub(super) mod count;
-pub(super) mod duplicates;
 mod events;
-pub(super) mod expiry;
-mod fusion;
-pub(super) mod get;
-pub(super) mod lacking;
+mod get;
 pub(super) mod list;
-mod optimistic;
-mod per_value;
-pub(super) mod ranking;
+mod nearest;
+pub(super) mod neighbours;
 pub mod recall;
-pub(super) mod record_cache;
-pub(super) mod regions;
 mod rescoring;
+pub(super) mod scan;
+pub(super) mod snapshot;

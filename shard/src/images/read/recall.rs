@@ -1,27 +1,25 @@
 //! Measures the recall of searches: repeats a query by exact search, and counts what the index missed. An index of codes is searched
 //! more thoroughly instead: reading all of its embeddings would take too long, and empty the page cache.
 
-use omma_common::ids::VectorId;
+use omma_common::ids::FieldId;
 use omma_common::topk::TopK;
+use omma_index::Candidate;
 use omma_proto::internal::v1::GroupHit;
 
-use super::ranking::{ImageQuery, VectorTerm};
-use super::regions::best_part;
+use super::neighbours::{Nearest, Scope, best_part};
 use crate::group::state_machine::StateError;
-use crate::images::persist::embeddings::embeddings_from;
-use crate::images::persist::keys;
-use crate::images::persist::records::key_of;
 use crate::images::state::ImageState;
+use crate::images::store::documents::{open_embeddings, values_from};
+use crate::images::store::keys;
 use crate::store::Table;
-use omma_index::Candidate;
 
 /// A query and its answer.
 #[derive(Debug, Clone)]
 pub struct AnsweredQuery {
     /// The collection.
     pub uid: u64,
-    /// Its named vector.
-    pub vector: VectorId,
+    /// The field that was searched.
+    pub field: FieldId,
     /// Unit length.
     pub query: Vec<f32>,
     /// Number of requested hits.
@@ -54,23 +52,26 @@ impl ImageState {
         answered: &AnsweredQuery,
         mut may_continue: impl FnMut() -> bool,
     ) -> Result<Option<Recall>, StateError> {
-        let data = self.data();
-        let vector = data.collections.live(answered.uid).and_then(|collection| collection.vector(answered.vector));
         let is_older = |id: &str| {
-            let key = key_of(&data.table, answered.uid, id)?;
-            Ok::<_, StateError>(key.is_some_and(|key| keys::index_of(key) <= answered.applied))
+            let found = self.snapshot_of(answered.uid)?.document(id, [answered.field])?.unwrap_or_default();
+            let version = found.versions.get(&answered.field);
+            Ok::<_, StateError>(version.is_some_and(|version| keys::index_of(*version) <= answered.applied))
         };
-        let older = |hits: &[GroupHit]| -> Result<Vec<f32>, StateError> {
-            hits.iter().filter_map(|hit| is_older(&hit.id).map(|is| is.then_some(hit.score)).transpose()).collect()
+        let older = |hits: Vec<(&str, f32)>| -> Result<Vec<f32>, StateError> {
+            hits.into_iter().filter_map(|(id, score)| is_older(id).map(|is| is.then_some(score)).transpose()).collect()
         };
+        let data = self.data();
+        let vector = data.collections.live(answered.uid).and_then(|collection| collection.vector(answered.field));
         let exact = if vector.is_some_and(|vector| vector.index.has_codes()) {
-            let (vectors, k) = (&VectorTerm::alone(answered.vector, &answered.query), answered.k);
-            let query = ImageQuery { vectors, k, accuracy: THOROUGH, filter: None, slots: None, attributes: false };
-            Some(older(&self.search_in(answered.uid, &query)?)?).filter(|_| may_continue())
+            let (field, embedding, k) = (answered.field, &answered.query, answered.k);
+            let query = Nearest { field, embedding, k, least: f32::MIN, accuracy: THOROUGH };
+            let found = self.snapshot_of(answered.uid)?.nearest(query, &Scope::default())?;
+            Some(older(found.iter().map(|hit| (hit.record.id.as_str(), hit.score.value)).collect())?)
+                .filter(|_| may_continue())
         } else {
             exact_scores(&data.table, answered, may_continue)?
         };
-        let scores = older(&answered.hits)?;
+        let scores = older(answered.hits.iter().map(|hit| (hit.id.as_str(), hit.score)).collect())?;
         let gone = answered.hits.len() - scores.len();
         Ok(exact.map(|exact| compare(&exact, &scores, answered.k.saturating_sub(gone))))
     }
@@ -85,14 +86,15 @@ fn exact_scores(
     let (mut top, mut next) = (TopK::new(answered.k), 0);
     while may_continue() {
         let first = next;
-        for entry in embeddings_from(table, answered.uid, answered.vector, first).take(RECORDS_PER_CHECK) {
-            let (key, embedding) = entry?;
-            if keys::index_of(key) > answered.applied {
+        for entry in values_from(table, answered.uid, answered.field, first).take(RECORDS_PER_CHECK) {
+            let (doc, value) = entry?;
+            if keys::index_of(doc) > answered.applied {
                 break;
             }
-            next = key + 1;
-            if let Some((score, _)) = best_part(&answered.query, &embedding) {
-                top.push(Candidate { key, score, error: 0.0 });
+            next = doc + 1;
+            let score = best_part(&answered.query, &open_embeddings(&value.bytes)?);
+            if let Some(score) = score.filter(|_| keys::index_of(value.version) <= answered.applied) {
+                top.push(Candidate { key: doc, score: score.value, error: 0.0 });
             }
         }
         if next == first {

@@ -17,7 +17,9 @@ fn pictures_and_words_find_their_nearest() {
     let config = ImagesConfig { codes_above_bytes: 0, exact_below: usize::MAX, ..ImagesConfig::default() };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     (1..).zip(items.chunks(1_000)).for_each(|(index, chunk)| put_in_eight_bits(&state, index, chunk));
-    until("the index has codes", || state.data().collections.live(UID).unwrap().vector(1).unwrap().index.has_codes());
+    until("the index has codes", || {
+        state.data().collections.live(UID).unwrap().vector(FIRST).unwrap().index.has_codes()
+    });
     // Words are far from all pictures, so that many of these score nearly the same.
     for (kind, is_picture) in [("pictures", true), ("words", false)] {
         let mut found = 0;
@@ -26,7 +28,7 @@ fn pictures_and_words_find_their_nearest() {
             normalise(&mut query, WIDE_DIMENSION).unwrap();
             let mut exact: Vec<(f32, &String)> = items.iter().map(|(id, v)| (dot(&query, v), id)).collect();
             exact.sort_by(|a, b| b.0.total_cmp(&a.0));
-            let hits = state.search(UID, &query, 10, false).unwrap();
+            let hits = state.search(&query, 10).unwrap();
             found += hits.iter().filter(|hit| exact[..10].iter().any(|(_, id)| **id == hit.id)).count();
         }
         assert!(found >= 570, "{kind}: {found} of 600");
@@ -44,10 +46,12 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
         Vec::from_iter((first..first + count).map(|i| (format!("i{i}"), near(rng, of, 0.03, |x, _| x))))
     };
     put_in_eight_bits(&state, 1, &some(0, 200, &others));
-    until("the index has codes", || state.data().collections.live(UID).unwrap().vector(1).unwrap().index.has_codes());
+    until("the index has codes", || {
+        state.data().collections.live(UID).unwrap().vector(FIRST).unwrap().index.has_codes()
+    });
     let frames = some(200, 4_000, &scene);
     (2..).zip(frames.chunks(1_000)).for_each(|(index, chunk)| put_in_eight_bits(&state, index, chunk));
     for (id, embedding) in frames.iter().rev().step_by(200) {
-        assert_eq!(state.search(UID, embedding, 1, false).unwrap()[0].id, *id);
+        assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
     }
 }

@@ -1,18 +1,19 @@
 //! Comparing replicas by their digests, and measuring the recall of searches.
 
 use bytes::Bytes;
-use omma_proto::internal::v1::DeleteRecords;
 use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DeleteRecords, GroupQuery};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
+use super::support::{FIRST, nearest};
 use super::{History, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::{CommittedEntry, StateMachine};
 use crate::images::apply::command::encode;
-use crate::images::apply::digest_history::compare;
+use crate::images::digest_history::compare;
 use crate::images::read::recall::{AnsweredQuery, Recall};
-use crate::images::{ImageQuery, ImageState, ImagesConfig, VectorTerm};
+use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
 use crate::store::tests::most_versions;
 
@@ -57,7 +58,7 @@ fn measuring_recall_keeps_no_old_versions_of_the_store_while_it_rests() {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let state = open(&dir);
     apply(&state, 1, put(&Vec::from_iter((0..600).map(|i| (format!("i{i}"), unit(&mut rng))))));
-    let answered = AnsweredQuery { uid: UID, vector: 1, query: unit(&mut rng), k: 1, hits: Vec::new(), applied: 1 };
+    let answered = AnsweredQuery { uid: UID, field: FIRST, query: unit(&mut rng), k: 1, hits: Vec::new(), applied: 1 };
     let rest = || {
         (0..8).for_each(|_| state.data().table.release_old_versions().unwrap());
         until("old versions are released", || {
@@ -81,13 +82,12 @@ fn measure_recall(has_codes: bool) {
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     apply(&state, 1, put(&items));
-    let index = state.data().collections.live(UID).unwrap().vector(1).unwrap();
+    let index = state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
     until("the index has its form", || index.index.has_codes() == has_codes);
     let query = unit(&mut rng);
-    let vectors = &VectorTerm::alone(1, &query);
-    let thorough = ImageQuery { vectors, k: 10, accuracy: 10.0, filter: None, slots: None, attributes: false };
-    let hits = state.search_in(UID, &thorough).unwrap();
-    let answered = AnsweredQuery { uid: UID, vector: 1, query, k: 10, hits, applied: 1 };
+    let thorough = GroupQuery { accuracy: Some(10.0), ..nearest(FIRST, &query, 10) };
+    let hits = state.find(thorough, None).unwrap();
+    let answered = AnsweredQuery { uid: UID, field: FIRST, query, k: 10, hits, applied: 1 };
     let measured = |answered: &AnsweredQuery| state.recall(answered, || true).unwrap().unwrap();
     assert_eq!(measured(&answered), Recall { expected: 10, found: 10 });
     let mut worse = answered.clone();

@@ -1,14 +1,13 @@
 //! Searches of an int8 graph, ranked by the exact embeddings, must find nearly what an exact search finds, for any
 //! distribution of values.
 
-use omma_common::vector::{normalise, to_bytes};
-use omma_proto::internal::v1::{PutRecord, PutRecords};
+use omma_common::vector::normalise;
+use omma_proto::internal::v1::StoredSchema;
 use omma_proto::v1::Quantization;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::images::command::one_vector;
 
 pub(super) const WIDE_DIMENSION: usize = 256;
 
@@ -22,25 +21,9 @@ pub(super) fn near(rng: &mut StdRng, centres: &[Vec<f32>], spread: f32, change: 
 }
 
 pub(super) fn put_in_eight_bits(state: &ImageState, index: u64, items: &[(String, Vec<f32>)]) {
-    let record = |(id, v): &(String, Vec<f32>)| PutRecord {
-        id: id.clone(),
-        embeddings: [(1, to_bytes(v))].into(),
-        ..PutRecord::default()
-    };
-    let quantization = Quantization::I8.into();
-    let records = items.iter().map(record).collect();
-    let dimension = WIDE_DIMENSION as u32;
-    apply(
-        state,
-        index,
-        Command::Put(PutRecords {
-            vectors: one_vector(dimension),
-            quantization,
-            records,
-            put_micros: 0,
-            ..Default::default()
-        }),
-    );
+    let schema =
+        one_vector(WIDE_DIMENSION).map(|schema| StoredSchema { quantization: Quantization::I8.into(), ..schema });
+    apply(state, index, put_in(schema, items.iter().map(|(id, v)| embedded(id, v)).collect()));
 }
 
 /// Recall@10 with most images in the graph, and more unindexed ones than candidates from the graph.
@@ -62,7 +45,7 @@ fn recall(spread: f32, change: fn(f32, usize) -> f32) -> f64 {
         let query = near(&mut rng, &centres, spread, change);
         let mut exact: Vec<(f32, &String)> = items.iter().map(|(id, v)| (dot(&query, v), id)).collect();
         exact.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let hits = state.search(UID, &query, 10, false).unwrap();
+        let hits = state.search(&query, 10).unwrap();
         found += hits.iter().filter(|hit| exact[..10].iter().any(|(_, id)| **id == hit.id)).count();
     }
     found as f64 / (10 * queries) as f64

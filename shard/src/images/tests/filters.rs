@@ -4,39 +4,33 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use omma_common::schema::values;
 use omma_common::topk::rank;
+use omma_index::attributes::matches;
+use omma_index::dot;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, PutRecord, PutRecords};
+use omma_proto::internal::v1::{DeleteRecords, PutRecords};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, Filter};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::support::{embedded, one_vector, with_attributes};
 use super::{DIMENSION, UID, apply, open, seed, unit, until};
 use crate::group::state_machine::StateMachine;
 use crate::images::ImageState;
-use crate::images::command::one_vector;
 use crate::random_attributes::{attributes, filter};
-use omma_index::attributes::matches;
-use omma_index::dot;
 
 type Attributes = BTreeMap<String, AttributeValue>;
 
 const K: usize = 5;
 
-/// The first log entries have no create time, as in old versions.
-const ENTRIES_WITHOUT_TIME: u64 = 100;
-
 fn put(items: &[(String, Vec<f32>, Attributes)], put_micros: i64) -> Command {
-    let record = |(id, v, attributes): &(String, Vec<f32>, Attributes)| PutRecord {
-        id: id.clone(),
-        embeddings: [(1, omma_common::vector::to_bytes(v))].into(),
-        attributes: attributes.clone(),
-        ..PutRecord::default()
-    };
+    let record =
+        |(id, v, attributes): &(String, Vec<f32>, Attributes)| with_attributes(embedded(id, v), attributes.clone());
     let records = items.iter().map(record).collect();
-    Command::Put(PutRecords { vectors: one_vector(DIMENSION as u32), records, put_micros, ..PutRecords::default() })
+    Command::Put(PutRecords { schema: one_vector(DIMENSION), records, put_micros, ..PutRecords::default() })
 }
 
 /// A random history and the expected state.
@@ -69,14 +63,17 @@ impl History {
             ids.iter().for_each(|id| drop((self.model.remove(id), self.created.remove(id))));
             return (self.index, Command::Delete(DeleteRecords { ids, ..Default::default() }));
         }
-        let items: Vec<_> = ids.into_iter().map(|id| (id, unit(&mut self.rng), attributes(&mut self.rng))).collect();
-        self.model.extend(items.iter().cloned().map(|(id, v, attributes)| (id, (v, attributes))));
-        let now = if self.index <= ENTRIES_WITHOUT_TIME { 0 } else { 1_700_000_000_000_000 + 1000 * self.index as i64 };
+        let mut item = |id: String| {
+            // An image that keeps its embedding keeps its document, whose attributes are updated.
+            let kept = self.model.get(&id).filter(|_| self.rng.random_bool(0.5)).map(|(v, _)| v.clone());
+            let new = (kept.unwrap_or_else(|| unit(&mut self.rng)), attributes(&mut self.rng));
+            self.model.insert(id.clone(), new.clone());
+            (id, new.0, new.1)
+        };
+        let items: Vec<_> = ids.into_iter().map(&mut item).collect();
+        let now = 1_700_000_000_000_000 + 1000 * self.index as i64;
         for (position, (id, _, _)) in (0..).zip(&items) {
-            match now {
-                0 => drop(self.created.insert(id.clone(), (self.index as i64) << 12 | position)),
-                now => drop(self.created.entry(id.clone()).or_insert(now + position)),
-            }
+            self.created.entry(id.clone()).or_insert(now + position);
         }
         (self.index, put(&items, now))
     }
@@ -89,10 +86,10 @@ impl History {
             let mut want: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(&query, v), id)).collect();
             want.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
             want.truncate(K);
-            let hits = state.search_where(UID, &query, K, Some(&filter), true).unwrap();
+            let hits = state.search_where(&query, K, Some(&filter));
             let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
             assert_eq!(got, want, "{filter:?}");
-            assert!(hits.iter().all(|hit| hit.attributes == self.model[&hit.id].1));
+            assert!(hits.iter().all(|hit| values::own_and_file(&hit.values).0 == self.model[&hit.id].1));
         }
     }
 }
@@ -131,7 +128,7 @@ fn integer(n: i64) -> AttributeValue {
     AttributeValue { kind: Some(Kind::IntegerValue(n)) }
 }
 
-fn numbered(n: i64) -> Attributes {
+pub(super) fn numbered(n: i64) -> Attributes {
     Attributes::from([("n".to_owned(), integer(n))])
 }
 
@@ -164,7 +161,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
     let expect = |what: &str| {
         let state = open(&dir);
         let found = |n: i64| {
-            let hits = state.search_where(UID, &items[0].1, 1000, Some(&n_is(n)), false).unwrap();
+            let hits = state.search_where(&items[0].1, 1000, Some(&n_is(n)));
             let mut ids: Vec<_> = hits.into_iter().map(|hit| hit.id).collect();
             ids.sort();
             ids
@@ -178,7 +175,7 @@ fn restarts_from_a_checkpoint_of_any_kind() {
         assert_eq!(found(5), sorted(of(5).collect()), "{what}");
     };
     expect("from the checkpoint");
-    crate::images::persist::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
+    crate::images::indexes::checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     expect("from a damaged one");
 }
 
@@ -195,10 +192,10 @@ fn searches_never_miss_an_image_that_is_being_replaced() {
         for _ in 0..2 {
             threads.spawn(|| {
                 while !stop.load(Ordering::Relaxed) {
-                    let hits = state.search_where(UID, &target, 3, Some(&n_is(1)), true).unwrap();
+                    let hits = state.search_where(&target, 3, Some(&n_is(1)));
                     assert_eq!(hits.len(), 1);
                     assert_eq!(hits[0].id, "target");
-                    assert!(state.search_where(UID, &target, 3, Some(&n_is(2)), true).unwrap().is_empty());
+                    assert!(state.search_where(&target, 3, Some(&n_is(2))).is_empty());
                 }
             });
         }

@@ -3,18 +3,19 @@
 use std::ops::Range;
 
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, PutRecords};
+use omma_proto::internal::v1::{DeleteRecords, PutRecords, StoredSchema};
 use omma_proto::v1::{Filter, Quantization};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tempfile::TempDir;
 
-use super::super::replica_data::ReplicaData;
-use super::super::{ImagesConfig, Preloads};
+use super::support::FIRST;
 use super::{DIMENSION, UID, apply, open, put, seed, unit, until};
 use crate::group::state_machine::StateMachine;
-use crate::images::ImageState;
-use crate::images::persist::{checkpoint, keys, offline};
+use crate::images::indexes::checkpoint;
+use crate::images::replica::Inner;
+use crate::images::store::keys;
+use crate::images::{ImageState, ImagesConfig, Preloads, offline};
 use crate::store::Store;
 
 /// The graph of nearly equal images is not connected.
@@ -36,7 +37,7 @@ fn a_search_of_nearly_equal_images_finds_k_hits() {
     until("the graph has all images", || state.stats().unindexed == 0);
     for k in [10, 1_000, MANY] {
         for filter in [None, Some(&Filter::default())] {
-            let hits = state.search_where(UID, &embedding(700), k, filter, false).unwrap();
+            let hits = state.search_where(&embedding(700), k, filter);
             assert_eq!(hits.len(), k, "with a filter: {}", filter.is_some());
         }
     }
@@ -60,9 +61,9 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
 
     let expect_all = |state: &ImageState| {
         for (id, v) in items.iter().skip(1).step_by(97) {
-            assert_eq!(&state.search(UID, v, 1, false).unwrap()[0].id, id);
+            assert_eq!(&state.search(v, 1).unwrap()[0].id, id);
         }
-        assert_ne!(state.search(UID, &items[0].1, 1, false).unwrap()[0].id, "i0");
+        assert_ne!(state.search(&items[0].1, 1).unwrap()[0].id, "i0");
         assert_eq!(state.stats().digest, digest);
     };
     let state = open(&dir);
@@ -109,7 +110,7 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
     for (config, preloaded, is_used) in [(&i8, other, false), (&i16, fitting, true)] {
         let store = Store::open(dir.path(), 64 << 20).unwrap();
-        let data = ReplicaData::open(&store, 1, 0, config).unwrap().open_collections(preloaded).unwrap();
+        let data = Inner::open(store.clone(), 1, config, preloaded).unwrap().data();
         let collection = data.collections.live(UID).unwrap();
         let stats = collection.stats();
         assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));
@@ -121,7 +122,7 @@ async fn a_preloaded_checkpoint_is_used_if_it_fits() {
 const FEW_TOMBSTONES: usize = 64;
 
 fn tombstones(state: &ImageState) -> usize {
-    state.data().table.prefix(&keys::tombstones(UID)).count()
+    state.data().table.range(keys::tombstone(UID, FIRST, 0)..=keys::tombstone(UID, FIRST, u64::MAX)).count()
 }
 
 /// Opens the state again. The first `left` of `items` must be all that it has.
@@ -132,7 +133,7 @@ fn reopen(state: ImageState, dir: &TempDir, items: &[(String, Vec<f32>)], left: 
     let stats = state.stats();
     assert_eq!([stats.images, stats.graph + stats.unindexed - stats.tombstones], [left as u64; 2]);
     for (i, (id, embedding)) in items.iter().enumerate().step_by(37) {
-        let hits = state.search(UID, embedding, 1, false).unwrap();
+        let hits = state.search(embedding, 1).unwrap();
         assert_eq!(hits.first().is_some_and(|hit| hit.id == *id), i < left, "{id}");
     }
     state
@@ -185,7 +186,10 @@ fn graphs_use_the_quantization_of_the_collection() {
     let mut rng = StdRng::seed_from_u64(seed());
     let items: Vec<_> = (0..2_500).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     let quantized = |items: &[(String, Vec<f32>)], quantization: Quantization| match put(items) {
-        Command::Put(put) => Command::Put(PutRecords { quantization: quantization.into(), ..put }),
+        Command::Put(put) => {
+            let schema = put.schema.map(|schema| StoredSchema { quantization: quantization.into(), ..schema });
+            Command::Put(PutRecords { schema, ..put })
+        }
         other => other,
     };
     let precision =
@@ -202,11 +206,11 @@ fn graphs_use_the_quantization_of_the_collection() {
 
     let state = open(&dir);
     assert!(precision(&state) == omma_index::Quantization::I8 && state.stats().checkpoint >= covered);
-    // An older coordinator does not know quantization: the collection keeps its own.
+    // The collection keeps its quantization, whatever a later command says.
     apply(&state, 25, quantized(&items[2_400..], Quantization::Unspecified));
     assert_eq!(precision(&state), omma_index::Quantization::I8);
     for (id, v) in items.iter().step_by(83) {
-        let hit = &state.search(UID, v, 1, false).unwrap()[0];
+        let hit = &state.search(v, 1).unwrap()[0];
         assert!(hit.id == *id && (hit.score - 1.0).abs() < 1e-5, "{hit:?} for {id}: ranked by the stored embedding");
     }
 

@@ -1,26 +1,27 @@
-//! Compares lists, counts and searches per value with brute force. Seeds are printed; set `OMMA_SEED` to repeat one.
+//! Compares lists, counts and collapsed searches with brute force. Seeds are printed; set `OMMA_SEED` to repeat one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use omma_common::per_value::HitsPerValue;
+use omma_common::plan::Collapser;
+use omma_common::schema::built_in::ATTRIBUTES;
+use omma_common::slot::{SLOTS, SlotSet};
 use omma_common::topk::rank;
+use omma_index::attributes::matches;
+use omma_index::dot;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupHitsBy, PutRecord, PutRecords};
+use omma_proto::internal::v1::{Collapse, GroupQuery};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, Filter, ImageOrder};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::filters::History;
+use super::filters::{History, numbered};
+use super::support::{FIRST, attributes_value, embedded, nearest, one_vector, put_in, update, with_attributes};
 use super::{DIMENSION, UID, apply, open, seed, unit};
 use crate::group::state_machine::StateMachine;
-use crate::images::VectorTerm;
-use crate::images::command::one_vector;
-use crate::images::{ImageQuery, ImageState, ListOptions};
+use crate::images::{ImageState, ListOptions};
 use crate::random_attributes::filter;
-use omma_index::attributes::matches;
-use omma_index::dot;
 
 /// The ids of all pages of a list.
 fn listed(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
@@ -92,24 +93,23 @@ fn check(history: &mut History, state: &ImageState) {
             };
             assert_eq!(counted.image_count, satisfying().filter(has).count() as u64, "{counted:?}");
         }
-        per_value(history, state, &filter, name, i % 3 + 1);
+        collapse(history, state, &filter, name, i % 3 + 1);
     }
 }
 
-fn per_value(history: &mut History, state: &ImageState, filter: &Filter, name: &str, most: usize) {
+fn collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &str, most: usize) {
     const K: usize = 12;
     let embedding = &unit(&mut history.rng);
     let satisfying = history.model.iter().filter(|(_, (_, attributes))| matches(filter, attributes));
     let mut all: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(embedding, v), id)).collect();
     all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
     let without: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
-    let mut values = HitsPerValue::new(most);
+    let mut values = Collapser::new(most);
     all.retain(|(_, id)| !without.contains(id) && values.try_admit_partial(history.model[*id].1.get(name)));
-    let by = GroupHitsBy { attribute: name.to_owned(), max_hits: most as u32, without };
-    let vectors = VectorTerm::alone(1, embedding);
-    let query =
-        ImageQuery { vectors: &vectors, k: K, accuracy: 1.0, filter: Some(filter), slots: None, attributes: true };
-    let hits = state.search_per_value(UID, &query, &by).unwrap();
+    let by = Collapse { attribute: name.to_owned(), max_hits: most as u32 };
+    let (filter, collapse) = (Some(filter.clone()), Some(by.clone()));
+    let query = GroupQuery { filter: filter.clone(), collapse, excluded_ids: without, ..nearest(FIRST, embedding, K) };
+    let hits = state.find(query, None).unwrap();
     let got: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
     assert_eq!(got, all[..K.min(all.len())], "{by:?} {filter:?}");
 }
@@ -127,17 +127,8 @@ fn equals_brute_force_also_after_a_restart() {
 }
 
 fn put(ids: impl Iterator<Item = u64>, n: i64, rng: &mut StdRng) -> Command {
-    let record = |i| PutRecord {
-        id: format!("i{i:03}"),
-        embeddings: [(1, omma_common::vector::to_bytes(&unit(rng)))].into(),
-        attributes: BTreeMap::from([("n".to_owned(), AttributeValue { kind: Some(Kind::IntegerValue(n)) })]),
-        ..PutRecord::default()
-    };
-    Command::Put(PutRecords {
-        vectors: one_vector(DIMENSION as u32),
-        records: ids.map(record).collect(),
-        ..Default::default()
-    })
+    let record = |i| with_attributes(embedded(&format!("i{i:03}"), &unit(rng)), numbered(n));
+    put_in(one_vector(DIMENSION), ids.map(record).collect())
 }
 
 /// All images exist all the time; each is replaced repeatedly.
@@ -175,10 +166,16 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
     let state = open(&dir);
     apply(&state, 1, put(0..3, 0, &mut rng));
-    let found = state.matching(UID, &Filter::default()).unwrap();
+    let all: SlotSet = (0..SLOTS).collect();
+    let found = state.matching(UID, &Filter::default(), &all).unwrap();
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
     apply(&state, 2, put(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
     assert_eq!((outcome.deleted_count, outcome.existed), (2, vec![true, false, true]));
-    assert_eq!(state.matching(UID, &Filter::default()).unwrap().ids, ["i001"]);
+    assert_eq!(state.matching(UID, &Filter::default(), &all).unwrap().ids, ["i001"]);
+
+    // An update keeps the document, but the image may no longer satisfy the filter.
+    let found = state.matching(UID, &Filter::default(), &all).unwrap();
+    apply(&state, 4, put_in(one_vector(DIMENSION), vec![update("i001", ATTRIBUTES, attributes_value(numbered(2)))]));
+    assert_eq!(apply(&state, 5, Command::Delete(found)).existed, [false]);
 }

@@ -20,8 +20,7 @@ fn set_x(axis: usize) -> Command {
 }
 
 fn axis_of_x(state: &ImageState) -> Option<usize> {
-    let image = state.get(UID, "x", WITH_EMBEDDING).unwrap()?;
-    image.embedding?.values.iter().position(|value| *value == 1.0)
+    state.embedding_of("x")?.iter().position(|value| *value == 1.0)
 }
 
 #[test]
@@ -84,18 +83,4 @@ fn forgotten_outcomes_leave_the_table() {
     apply_all(&state, 1_004, &[("0", set_x(2)), forget(1_004)]);
     assert_eq!(axis_of_x(&state), Some(3));
     until("no outcome is left", || !stores_outcomes(&state));
-}
-
-#[test]
-fn outcomes_of_an_earlier_version_are_found() {
-    let dir = tempfile::tempdir().unwrap();
-    let state = open(&dir);
-    apply_all(&state, 1, &[("r", set_x(1)), ("s", set_x(2))]);
-    for added_since in [b"u", crate::images::persist::keys::FORGOTTEN] {
-        state.data().table.remove_prefix(added_since).unwrap();
-    }
-    drop(state);
-    let state = open(&dir);
-    apply_all(&state, 3, &[("r", set_x(1))]);
-    assert_eq!(axis_of_x(&state), Some(2));
 }

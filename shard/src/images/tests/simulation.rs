@@ -8,20 +8,19 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use omma_index::Quantization;
+use omma_proto::internal::v1::DeleteRecords;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, PutRecord, PutRecords};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::WITH_EMBEDDING;
+use super::UID;
+use super::support::{embedded, one_vector, put_in};
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateMachine};
 use crate::images::apply::command::encode;
-use crate::images::command::one_vector;
 use crate::images::{ImageState, ImagesConfig};
 use crate::store::Store;
-use omma_index::Quantization;
 
-pub(super) const UID: u64 = 7;
 pub(super) const DIMENSION: usize = 8;
 const IDS: u32 = 24;
 const ENTRIES: usize = 150;
@@ -59,13 +58,7 @@ impl Log {
                 false => {
                     let items: Vec<_> = ids.into_iter().map(|id| (id, vector(rng))).collect();
                     log.model.extend(items.iter().cloned());
-                    let record = |(id, v): (String, Vec<f32>)| PutRecord {
-                        id,
-                        embeddings: [(1, omma_common::vector::to_bytes(&v))].into(),
-                        ..PutRecord::default()
-                    };
-                    let records = items.into_iter().map(record).collect();
-                    Command::Put(PutRecords { vectors: one_vector(DIMENSION as u32), records, ..PutRecords::default() })
+                    put_in(one_vector(DIMENSION), items.iter().map(|(id, v)| embedded(id, v)).collect())
                 }
             };
             log.commands.push(encode(&format!("r{request}"), UID, command));
@@ -229,10 +222,10 @@ impl World {
             let state = &self.replica(i).state;
             let stats = state.stats();
             assert_eq!((stats.images, &stats.digest), (self.log.model.len() as u64, &digest), "replica {i}");
-            let found = ids.iter().filter_map(|id| state.get(UID, id, WITH_EMBEDDING).unwrap());
-            let found: BTreeMap<_, _> = found.map(|m| (m.id, m.embedding.unwrap().values)).collect();
+            let found: BTreeMap<_, _> =
+                ids.iter().filter_map(|id| Some((id.clone(), state.embedding_of(id)?))).collect();
             assert_eq!(found, self.log.model, "replica {i}");
-            let hits = state.search(UID, &[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 2 * IDS as usize, false).unwrap();
+            let hits = state.search(&[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0], 2 * IDS as usize).unwrap();
             assert_eq!(hits.len(), self.log.model.len(), "replica {i} finds images twice, or not at all: {hits:?}");
         }
     }

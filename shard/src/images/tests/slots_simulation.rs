@@ -11,6 +11,7 @@ mod group;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use group::Group;
 use omma_common::slot::{SLOTS, SlotSet, slot_of};
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
@@ -19,16 +20,14 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::WITH_EMBEDDING;
-use super::simulation::{DIMENSION, Replica, UID, vector};
+use super::UID;
+use super::simulation::{DIMENSION, Replica, vector};
+use super::support::{FIRST, embedded, nearest, one_vector, put_in};
 use crate::group::state_machine::StateMachine;
-use crate::images::VectorTerm;
 use crate::images::apply::command::encode;
-use crate::images::command::one_vector;
 use crate::images::move_steps::{MoveAction, MoveSide, next_action};
-use crate::images::read::ranking::ImageQuery;
-use crate::images::transfer::slots::{slot_ranges, slot_set};
-use group::Group;
+use crate::images::slots::{slot_ranges, slot_set};
+use crate::search::{Reading, answer};
 
 const IDS: u32 = 40;
 const REPLICAS: usize = 2;
@@ -105,14 +104,8 @@ impl World {
     }
 
     fn fill_other(&mut self) {
-        let mut record = |i| PutRecord {
-            id: format!("i{i}"),
-            embeddings: [(1, omma_common::vector::to_bytes(&vector(&mut self.rng)))].into(),
-            ..Default::default()
-        };
-        let records = (0..IDS).map(&mut record).collect();
-        let put = PutRecords { vectors: one_vector(DIMENSION as u32), records, ..Default::default() };
-        self.groups[0].propose(encode("", OTHER, Command::Put(put)));
+        let records = (0..IDS).map(|i| embedded(&format!("i{i}"), &vector(&mut self.rng))).collect();
+        self.groups[0].propose(encode("", OTHER, put_in(one_vector(DIMENSION), records)));
     }
 
     /// One step of deleting the other collection. It ends only when all current groups have dropped the collection, not
@@ -159,18 +152,12 @@ impl World {
                 }),
                 Some(_) => {
                     let record = |(id, v): &(String, Option<Vec<f32>>)| PutRecord {
-                        id: id.clone(),
-                        embeddings: [(1, omma_common::vector::to_bytes(v.as_ref().unwrap()))].into(),
                         // Some images are always the same picture, which is encoded again.
                         content_digest: if id.len() % 2 == 0 { vec![7].into() } else { Default::default() },
-                        reencoded: true,
-                        ..Default::default()
+                        mode: PutMode::Reencode.into(),
+                        ..embedded(id, v.as_ref().unwrap())
                     };
-                    Command::Put(PutRecords {
-                        vectors: one_vector(DIMENSION as u32),
-                        records: items.iter().map(record).collect(),
-                        ..Default::default()
-                    })
+                    put_in(one_vector(DIMENSION), items.iter().map(record).collect())
                 }
             };
             let outcome = self.groups[g].propose(encode(&self.ops[at].request_id, UID, command));
@@ -222,18 +209,14 @@ impl World {
             let state = &self.groups[g].leader().state;
             let embedding = &[1.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0];
             let k = self.rng.random_range(1..IDS as usize);
-            let slots = Some(&asked);
-            let vectors = VectorTerm::alone(1, embedding);
-            let query = |k| ImageQuery { vectors: &vectors, k, accuracy: 1.0, filter: None, slots, attributes: false };
-            let Ok(hits) = state.search_in(UID, &query(IDS as usize)) else { return };
-            let few = state.search_in(UID, &query(k)).unwrap();
+            let reading = Reading { uid: UID, slots: Some(&asked), ..Reading::default() };
+            let search = |k| answer(state, reading, &nearest(FIRST, embedding, k)).map(|found| found.hits);
+            let Ok(hits) = search(IDS as usize) else { return };
+            let few = search(k).unwrap();
             assert_eq!(few[..], hits[..k.min(hits.len())], "the best of few are the best of all");
             found.extend(hits.into_iter().map(|hit| hit.id));
             for id in (0..IDS).map(|i| format!("i{i}")).filter(|id| asked.contains(slot_of(id))) {
-                let served = state.serves(std::slice::from_ref(&id)).ok();
-                let got = state.get(UID, &id, WITH_EMBEDDING).unwrap().map(|image| image.embedding.unwrap().values);
-                assert_eq!(got.as_ref(), self.model.get(&id), "{id} in group {g}");
-                assert!(served.is_some_and(|are_still_served| are_still_served()));
+                assert_eq!(state.embedding_of(&id).as_ref(), self.model.get(&id), "{id} in group {g}");
             }
         }
         found.sort();

@@ -11,7 +11,6 @@ use rand::rngs::StdRng;
 
 use super::{History, UID, apply, open, put, seed, unit};
 use crate::group::state_machine::{StateError, StateMachine};
-use crate::images::ImageFields;
 
 #[test]
 fn a_snapshot_read_while_more_is_applied_leads_to_the_same_state() {
@@ -78,7 +77,7 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
     assert_eq!(leader.stats().images, 9_000 - 20);
     assert_eq!((follower.stats().images, follower.stats().digest), (leader.stats().images, leader.stats().digest));
     for (id, old) in [&items[0], &items[8_900]] {
-        let hit = &follower.search(UID, old, 1, false).unwrap()[0];
+        let hit = &follower.search(old, 1).unwrap()[0];
         assert!(hit.id != *id || hit.score < 0.999, "{id} is found where it was");
     }
 }
@@ -93,7 +92,7 @@ fn an_installed_snapshot_replaces_the_old_state() {
     let (raft, chunks) = leader.snapshot().unwrap();
     follower.install(raft, chunks).unwrap();
     history.check(&follower);
-    assert!(follower.get(UID, "stale", ImageFields::default()).unwrap().is_none());
+    assert!(follower.get(UID, "stale", &[]).unwrap().is_none());
     assert_eq!(follower.stats().digest, leader.stats().digest);
 }
 

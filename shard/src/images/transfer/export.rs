@@ -1,25 +1,23 @@
 //! Reads the changes of slots that move to another group, in batches, and finds the images to remove here afterwards.
 //!
-//! Record keys grow with the log, removals are recorded while slots move away, and stored outcomes have log indexes. So
+//! Document ids grow with the log, changed and removed images are recorded while slots move away, and stored outcomes have log indexes. So
 //! "all changes between two log indexes" are ranges. Each batch contains its start and end, and the importing group
 //! stores the end with the records. So the process that copies the batches needs no state.
 
 use omma_common::slot::{SlotSet, slot_of};
-use omma_proto::internal::v1::{
-    ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection, VectorSet,
-};
+use omma_proto::internal::v1::{ExportSlotsResponse, ImportRecords, SlotCursor, SlotState, StoredCollection};
 use prost::Message;
 
-use super::slots::slot_set;
 use crate::format::open;
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::slot_of_part;
-use crate::images::apply::outcomes;
-use crate::images::persist::images::Images;
-use crate::images::persist::keys::{self, RecordKey};
-use crate::images::persist::records::records_from;
-use crate::images::replica_data::ReplicaData;
+use crate::images::replica::data::ReplicaData;
 use crate::images::state::ImageState;
+use crate::images::store::documents::Images;
+use crate::images::store::slots::slot_set;
+use crate::images::store::{keys, outcomes};
+use crate::images::{DocId, Document};
+use crate::store::TableView;
 
 /// Most entries of a batch: removals, records and outcomes together.
 const MAX_ENTRIES: usize = 512;
@@ -46,15 +44,17 @@ impl ImageState {
     /// Returns images of the slots that were released in `move_id`: some images of the first collection from `uid` on,
     /// starting at `key`. `None` if no collection is left. Released slots get no new images, so that one pass finds
     /// them all.
-    pub fn next_purge(&self, move_id: u64, uid: u64, key: RecordKey) -> Result<Option<Purge>, StateError> {
+    pub fn next_purge(&self, move_id: u64, uid: u64, key: DocId) -> Result<Option<Purge>, StateError> {
         let data = self.data();
         let gone = moving_slots(&data, move_id, &[SlotState::Gone])?;
-        let mut uids = data.collections.live_stored().into_iter().map(|c| c.uid);
-        let Some(first) = uids.find(|live| *live >= uid) else { return Ok(None) };
+        let Some(collection) = data.collections.live_stored().into_iter().find(|live| live.uid >= uid) else {
+            return Ok(None);
+        };
+        let (first, images) = (collection.uid, Images { table: &*data.table, collection: &collection });
         let mut purge = Purge { uid: first, ids: Vec::new(), next: (first + 1, 0) };
         let from = if first == uid { key } else { 0 };
-        for (scanned, entry) in records_from(&data.table, first, from).enumerate() {
-            let (key, record) = entry?;
+        for (scanned, entry) in images.scan(from, &[]).enumerate() {
+            let Document { doc: key, record, .. } = entry?;
             if scanned == MAX_SCANNED || purge.ids.len() == MAX_ENTRIES {
                 purge.next = (first, key);
                 break;
@@ -82,7 +82,7 @@ pub struct Purge {
     /// Their ids; may be empty.
     pub ids: Vec<String>,
     /// Collection and key at which to continue.
-    pub next: (u64, RecordKey),
+    pub next: (u64, DocId),
 }
 
 struct ChangeReader<'a> {
@@ -139,27 +139,38 @@ impl ChangeReader<'_> {
         if self.at.collection_uid != uid {
             (self.at.collection_uid, self.at.records, self.at.key) = (uid, false, start);
         }
+        let moment = match self.data.moment(uid) {
+            // The next pass says so.
+            Err(StateError::Dropped) => None,
+            moment => Some(moment?),
+        };
+        let images = moment.as_ref().map(|moment| Images { table: &moment.table, collection: &moment.collection });
         if !self.at.records {
-            if !self.removals(uid)? {
+            if !images.as_ref().map_or(Ok(true), |images| self.changes(images))? {
                 return Ok(false);
             }
             (self.at.records, self.at.key) = (true, start);
         }
-        let done = self.records(uid)?;
+        let done = images.map_or(Ok(true), |images| self.documents(&images))?;
         if done {
             self.at = SlotCursor { collection_uid: uid + 1, records: false, key: start, ..self.at };
         }
         Ok(done)
     }
 
-    fn removals(&mut self, uid: u64) -> Result<bool, StateError> {
-        let bound = |key| keys::removal(self.batch.move_id, uid, key);
-        for entry in self.data.table.range(bound(self.at.key + 1)..bound(first_key(self.at.until))) {
+    /// Reads the images that were changed or removed. Each is removed in the other group, and sent again if it still exists.
+    fn changes(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
+        let (uid, move_id) = (images.collection.uid, self.batch.move_id);
+        let bound = |key| keys::moving_change(move_id, uid, key);
+        for entry in images.table.range(bound(self.at.key + 1)..bound(first_key(self.at.until))) {
             if self.is_full() {
                 return Ok(false);
             }
             let (table_key, value) = entry?;
-            let id = String::from_utf8_lossy(open("removal", &value)?).into_owned();
+            let id = String::from_utf8_lossy(open("change", &value)?).into_owned();
+            if let Some(document) = images.find(&id, images.all_fields())? {
+                self.add(images, document);
+            }
             self.bytes += id.len();
             self.uid = uid;
             self.batch.removed_ids.push(id);
@@ -168,35 +179,30 @@ impl ChangeReader<'_> {
         Ok(true)
     }
 
-    fn records(&mut self, uid: u64) -> Result<bool, StateError> {
-        let images = match Images::view(&self.data.table, uid) {
-            // The next pass says so.
-            Err(StateError::Dropped) => return Ok(true),
-            images => images?,
-        };
-        let StoredCollection { last_vector_id: last_id, quantization, ref vectors, .. } = images.collection;
-        for (scanned, entry) in records_from(&images.table, uid, self.at.key + 1).enumerate() {
-            let (key, stored) = entry?;
-            if keys::index_of(key) > self.at.until {
+    /// Reads the new documents.
+    fn documents(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
+        for (scanned, document) in images.scan(self.at.key + 1, &[]).enumerate() {
+            let Document { doc, record, .. } = document?;
+            if keys::index_of(doc) > self.at.until {
                 break;
             }
             if self.is_full() || scanned == MAX_SCANNED {
                 return Ok(false);
             }
-            if self.leaving.contains(slot_of(&stored.id)) {
-                let record = images.whole(key, stored)?;
-                self.bytes += record.encoded_len();
-                (self.uid, self.batch.quantization) = (uid, quantization);
-                self.batch.vectors.get_or_insert_with(|| VectorSet { last_id, vectors: vectors.clone() });
-                // An earlier pass may have sent the same picture before it was encoded again. The target would keep that.
-                if self.at.index > 0 {
-                    self.batch.removed_ids.push(record.id.clone());
-                }
-                self.batch.records.push(record);
+            if self.leaving.contains(slot_of(&record.id)) {
+                self.add(images, images.with_values(doc, record, images.all_fields())?);
             }
-            self.at.key = key;
+            self.at.key = doc;
         }
         Ok(true)
+    }
+
+    fn add(&mut self, images: &Images<TableView>, document: Document) {
+        let record = document.into_put();
+        self.bytes += record.encoded_len();
+        self.uid = images.collection.uid;
+        self.batch.schema.get_or_insert_with(|| images.schema().clone());
+        self.batch.records.push(record);
     }
 
     /// Reads stored outcomes, and returns whether the end was reached. Outcomes of one log entry stay together.
@@ -216,7 +222,7 @@ impl ChangeReader<'_> {
     }
 }
 
-/// The first record key after log `index`.
-fn first_key(index: u64) -> RecordKey {
-    keys::record_key(index + 1, 0)
+/// The first version after log `index`.
+fn first_key(index: u64) -> DocId {
+    keys::version(index + 1, 0)
 }

@@ -6,29 +6,29 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
+use omma_common::ids::FieldId;
+use omma_common::schema::values;
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
-    EventPlace, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotRemoval, SnapshotStart,
-    StoredCollection,
+    EventPlace, SnapshotChange, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotStart,
+    StoredCollection, StoredValue,
 };
 use prost::Message;
 
 use crate::format::{message_with_checksum, open, with_checksum};
 use crate::group::state_machine::{SnapshotChunks, StateError};
-use crate::images::apply::outcomes;
-use crate::images::apply::state_machine::emptied;
-use crate::images::persist::embeddings::EmbeddingPlace;
-use crate::images::persist::events::{END, events_between, write_event};
-use crate::images::persist::images::Images;
-use crate::images::persist::keys;
-use crate::images::persist::records::{count_record, records_from, thumbnail, write_record};
-use crate::images::replica_data::ReplicaData;
+use crate::images::replica::data::ReplicaData;
+use crate::images::schema_of;
+use crate::images::store::documents::Images;
+use crate::images::store::events::{END, events_between, write_event};
+use crate::images::store::writes::{write_record, write_value};
+use crate::images::store::{keys, outcomes};
 use crate::store::{Batch, Table, TableView};
 
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 /// Approximate size of a chunk, which has whole items. It is smaller in tests, so that little data still makes many chunks.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
-/// Each record mostly takes three or four entries.
+/// Each record takes two entries, and one for each value.
 const ENTRIES_PER_BATCH: usize = 768;
 
 fn damaged(reason: impl Into<String>) -> StateError {
@@ -42,13 +42,24 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
     let live: Vec<_> = collections.iter().filter(|c| !c.dropped).cloned().collect();
     let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
     let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
-    let removals = slots.current_move.as_ref().map(|m| removals(&table, m.move_id)).into_iter().flatten();
+    let changes = slots.current_move.as_ref().map(|m| changes(&table, m.move_id)).into_iter().flatten();
     let (applied_index, slots) = (data.applied(), Some(slots.to_stored()));
     let start = Item::Start(SnapshotStart { format: FORMAT, applied_index, collections, slots });
     let records = live.into_iter().flat_map(move |collection| {
-        events(&table, collection.uid).chain(records(Images { table: table.clone(), collection }))
+        let (collection_uid, images) = (collection.uid, Images { table: &table, collection: &collection });
+        let records = images.scan(0, &Vec::from_iter(images.all_fields())).map(move |document| {
+            let document = document?;
+            let values = document.stored_values().collect();
+            Ok(Item::Record(SnapshotRecord {
+                collection_uid,
+                doc: document.doc,
+                record: Some(document.record),
+                values,
+            }))
+        });
+        events(&table, collection_uid).chain(records)
     });
-    let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(removals).chain(records);
+    let mut items = std::iter::once(Ok(start)).chain(outcomes).chain(changes).chain(records);
     let (mut sent, mut ended) = (0, false);
     Box::new(std::iter::from_fn(move || {
         let mut chunk = BytesMut::new();
@@ -74,26 +85,16 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
     events_between(table, collection_uid, EventPlace::default(), END).map(move |event| event.map(item))
 }
 
-/// The live records of a collection.
-fn records(images: Images) -> impl Iterator<Item = Result<Item, StateError>> + Send {
-    let uid = images.collection.uid;
-    records_from(&images.table, uid, 0).map(move |entry| {
-        let (key, record) = entry?;
-        let (embeddings, thumbnail) = (images.embeddings(key)?, thumbnail(&images.table, uid, key)?);
-        Ok(Item::Record(SnapshotRecord { collection_uid: uid, key, record: Some(record), embeddings, thumbnail }))
-    })
-}
-
-/// Images that were removed from slots that are moving away.
-fn removals(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
-    table.prefix(&keys::removals(move_id)).map(|entry| {
+/// Images that were changed or removed in slots that are moving away.
+fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
+    table.prefix(&keys::moving_changes(move_id)).map(|entry| {
         let (table_key, value) = entry?;
         let ([_, uid, key], []) = table_key[1..].as_chunks::<8>() else {
-            return Err(damaged("a removal's key is truncated"));
+            return Err(damaged("a change's key is truncated"));
         };
         let [collection_uid, key] = [uid, key].map(|number| u64::from_be_bytes(*number));
-        let id = String::from_utf8_lossy(open("removal", &value)?).into_owned();
-        Ok(Item::Removal(SnapshotRemoval { collection_uid, key, id }))
+        let id = String::from_utf8_lossy(open("change", &value)?).into_owned();
+        Ok(Item::Change(SnapshotChange { collection_uid, key, id }))
     })
 }
 
@@ -135,7 +136,7 @@ struct Receiver {
     collections: HashMap<u64, StoredCollection>,
     received: u64,
     ended: bool,
-    /// The slot move to which the removals belong.
+    /// The slot move to which the changes belong.
     move_id: u64,
 }
 
@@ -146,8 +147,8 @@ impl Receiver {
             Item::Outcome(outcome) => {
                 self.batch.insert(keys::outcome(outcome.index, outcome.position), message_with_checksum(&outcome));
             }
-            Item::Removal(SnapshotRemoval { collection_uid, key, id }) => {
-                self.batch.insert(keys::removal(self.move_id, collection_uid, key), with_checksum(id.as_bytes()));
+            Item::Change(SnapshotChange { collection_uid, key, id }) => {
+                self.batch.insert(keys::moving_change(self.move_id, collection_uid, key), with_checksum(id.as_bytes()));
             }
             Item::Event(SnapshotEvent { collection_uid, event }) => {
                 let collection = self.collections.get_mut(&collection_uid);
@@ -171,24 +172,30 @@ impl Receiver {
             self.move_id = slots.r#move.as_ref().map_or(0, |m| m.move_id);
             self.batch.insert(keys::SLOTS, message_with_checksum(slots));
         }
-        let emptied = |c: StoredCollection| {
-            let vectors = c.vectors.iter().map(|(id, vector)| (*id, emptied(vector))).collect();
-            let (digest, events_digest) = Default::default();
-            StoredCollection { image_count: 0, digest, events_digest, thumbnail_bytes: 0, vectors, ..c }
+        let emptied = |StoredCollection { uid, schema, dropped, last_subscription_id, .. }| StoredCollection {
+            uid,
+            schema,
+            dropped,
+            last_subscription_id,
+            ..Default::default()
         };
         self.collections = start.collections.into_iter().map(|c| (c.uid, emptied(c))).collect();
         Ok(())
     }
 
     fn record(&mut self, item: SnapshotRecord) -> Result<(), StateError> {
-        let SnapshotRecord { collection_uid: uid, key, record, embeddings, thumbnail } = item;
+        let SnapshotRecord { collection_uid: uid, doc, record, values } = item;
         let collection = self.collections.get_mut(&uid).ok_or_else(|| damaged("a record belongs to no collection"))?;
         let record = record.ok_or_else(|| damaged("a record is empty"))?;
-        count_record(collection, &record, 1);
-        write_record(&mut self.batch, uid, key, &record, &thumbnail);
-        for (vector, embedding) in embeddings {
-            EmbeddingPlace { uid, vector, record: key }.write(&mut self.batch, collection, &embedding);
+        let fits = |(id, value): (&FieldId, &StoredValue)| {
+            value.version >= doc
+                && schema_of(collection).fields.get(id).is_some_and(|field| values::fits(field, &value.bytes))
+        };
+        if !values.iter().all(fits) {
+            return Err(damaged("a value does not fit its field"));
         }
+        write_record(&mut self.batch, collection, doc, &record);
+        values.iter().for_each(|(field, value)| write_value(&mut self.batch, collection, *field, doc, value));
         self.received += 1;
         Ok(())
     }

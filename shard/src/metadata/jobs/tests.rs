@@ -1,19 +1,18 @@
+use omma_common::schema::source;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{
-    AddVector, CreateCollection, DropVector, MarkCollectionDeleting, MetadataCommand, RemoveCollection,
-};
-use omma_proto::v1::{Model, NewVector, VectorSpace, VectorState};
+use omma_proto::internal::v1::{AddField, DropField, MarkCollectionDeleting, MetadataCommand, RemoveCollection};
+use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
 use super::*;
 use crate::metadata::state::apply;
+use crate::metadata::testing::{collection_of, create, supplied};
 
 /// Metadata with the models "old" and "new", and the collection "c" of the former.
 struct Cluster(Metadata);
 
-fn vector(model: &str, background: bool) -> NewVector {
-    let vector_space = Some(VectorSpace { id: model.into(), dimension: 4 });
-    NewVector { name: model.into(), model: model.into(), vector_space, background, ..NewVector::default() }
+fn vector(model: &str, background: bool) -> Field {
+    Field { source: source::MODEL.into(), model: model.into(), background, ..supplied(model) }
 }
 
 impl Cluster {
@@ -21,11 +20,10 @@ impl Cluster {
         let encoder_space = vector("old", false).vector_space;
         let mut cluster =
             Self(Metadata { cluster_id: "c".into(), next_collection_uid: 1, encoder_space, ..Default::default() });
-        for NewVector { name, vector_space, .. } in [vector("old", false), vector("new", false)] {
+        for Field { name, vector_space, .. } in [vector("old", false), vector("new", false)] {
             cluster.run(Command::PutModel(Model { name, vector_space, files: Vec::new() })).unwrap();
         }
-        let create = CreateCollection { name: "c".into(), vectors: vec![vector("old", false)], ..Default::default() };
-        cluster.run(Command::CreateCollection(create)).unwrap();
+        cluster.run(create(collection_of("c", vec![vector("old", false)]))).unwrap();
         cluster
     }
 
@@ -39,15 +37,15 @@ impl Cluster {
     }
 
     fn add(&mut self, background: bool) -> Result<u64, MetadataRefusal> {
-        self.run(Command::AddVector(AddVector {
+        self.run(Command::AddField(AddField {
             collection: "c".into(),
-            vector: Some(vector("new", background)),
+            field: Some(vector("new", background)),
             time: None,
         }))
     }
 
     fn drop(&mut self, vector: &str) -> Result<u64, MetadataRefusal> {
-        self.run(Command::DropVector(DropVector { collection: "c".into(), vector: vector.into(), time: None }))
+        self.run(Command::DropField(DropField { collection: "c".into(), field: vector.into(), time: None }))
     }
 
     fn delete(&mut self) -> Result<u64, MetadataRefusal> {
@@ -76,7 +74,7 @@ impl Cluster {
 
     /// The state of the job, and the default vector.
     fn stand(&self, id: u64) -> (JobState, &str) {
-        (self.job(id).state(), &self.0.collections[0].collection.as_ref().unwrap().default_vector)
+        (self.job(id).state(), &self.0.collections[0].collection.as_ref().unwrap().default_field)
     }
 }
 
@@ -86,7 +84,7 @@ fn a_vector_takes_over_once_every_slot_is_filled() {
     let job = c.add(false).unwrap();
     assert_eq!(
         (c.add(false), c.add(true), c.drop("old")),
-        (Ok(job), Err(MetadataRefusal::VectorExists), Err(MetadataRefusal::VectorInUse))
+        (Ok(job), Err(MetadataRefusal::FieldExists), Err(MetadataRefusal::FieldInUse))
     );
     let repeated = c.finish(job, (0, 2047), 0);
     c.run(repeated).unwrap();
@@ -98,21 +96,18 @@ fn a_vector_takes_over_once_every_slot_is_filled() {
     assert_eq!((c.stand(job), c.job(job).parts.len()), ((JobState::Done, "new"), 2));
     assert_eq!(c.set(job, JobState::Paused), Err(MetadataRefusal::JobEnded));
     c.drop("old").unwrap();
-    assert_eq!((c.0.models.len(), c.drop("new")), (2, Err(MetadataRefusal::VectorInUse)), "the default model stays");
+    assert_eq!((c.0.models.len(), c.drop("new")), (2, Err(MetadataRefusal::FieldInUse)), "the default model stays");
 }
 
 #[test]
-fn a_vector_that_is_filled_again_takes_over_only_afterwards() {
+fn a_restored_field_that_is_unfinished_takes_over_only_after_its_backfill() {
     let mut c = Cluster::new();
     c.0.collections.clear();
-    let create = CreateCollection {
-        name: "c".into(),
-        vectors: vec![vector("old", false), vector("new", false)],
-        ..Default::default()
-    };
-    c.run(Command::CreateCollection(create)).unwrap();
+    // A restore creates each field in the state that it had.
+    let unfinished = Field { state: FieldState::Backfilling.into(), ..vector("new", false) };
+    c.run(create(collection_of("c", vec![vector("old", false), unfinished]))).unwrap();
     let job = c.add(false).unwrap();
-    assert_eq!(c.drop("old"), Err(MetadataRefusal::VectorInUse));
+    assert_eq!(c.drop("old"), Err(MetadataRefusal::FieldInUse));
     c.finish(job, (0, 4095), 0);
     assert_eq!(c.stand(job), (JobState::Done, "new"));
 }
@@ -138,7 +133,7 @@ fn a_background_job_follows_until_its_vector_and_its_model_are_dropped() {
     let job = c.add(true).unwrap();
     c.finish(job, (0, 4095), 0);
     assert_eq!(c.stand(job), (JobState::Waiting, "new"));
-    assert_eq!(c.0.collections[0].collection.as_ref().unwrap().vectors[1].state(), VectorState::Ready);
+    assert_eq!(c.0.collections[0].collection.as_ref().unwrap().fields[1].state(), FieldState::Ready);
     c.drop("new").unwrap();
     assert_eq!((c.stand(job), c.0.models.len()), ((JobState::Cancelled, "old"), 1));
     assert_eq!(c.add(true), Err(MetadataRefusal::ModelNotFound));
@@ -166,20 +161,22 @@ fn jobs_are_bounded_and_go_with_their_collection() {
 fn regions_belong_to_a_vector_and_are_never_the_default() {
     let mut cluster = Cluster::new();
     let regions = |model: &str, name: &str| {
-        let vector = Some(NewVector { name: name.into(), regions: true, ..vector(model, false) });
-        Command::AddVector(AddVector { collection: "c".into(), vector, time: None })
+        let (kind, source) = (FieldKind::MultiVector.into(), source::REGIONS.into());
+        let field = Some(Field { name: name.into(), kind, source, input: model.into(), ..vector(model, false) });
+        Command::AddField(AddField { collection: "c".into(), field, time: None })
     };
-    assert_eq!(cluster.run(regions("new", "parts")), Err(MetadataRefusal::VectorNotFound));
+    assert_eq!(cluster.run(regions("new", "parts")), Err(MetadataRefusal::FieldNotFound));
     cluster.add(false).unwrap();
     let job = cluster.run(regions("new", "parts")).unwrap();
     assert_eq!(cluster.run(regions("new", "parts")), Ok(job));
-    assert_eq!(cluster.run(regions("new", "again")), Err(MetadataRefusal::VectorExists));
+    assert_eq!(cluster.run(regions("new", "again")), Err(MetadataRefusal::FieldExists));
     let collection = cluster.0.collections[0].collection.as_mut().unwrap();
-    vectors::complete(collection, 3);
-    assert_eq!((collection.vectors[2].state(), collection.default_vector.as_str()), (VectorState::Ready, "old"));
-    assert_eq!(vectors::set_default(collection, "parts"), Err(MetadataRefusal::VectorNotFound));
-    assert_eq!(cluster.drop("old"), Err(MetadataRefusal::VectorInUse));
+    let parts = collection.fields[2].id;
+    fields::complete(collection, parts);
+    assert_eq!((collection.fields[2].state(), collection.default_field.as_str()), (FieldState::Ready, "old"));
+    assert_eq!(fields::set_default(collection, "parts"), Err(MetadataRefusal::FieldNotFound));
+    assert_eq!(cluster.drop("old"), Err(MetadataRefusal::FieldInUse));
     cluster.drop("new").unwrap();
-    assert_eq!(cluster.0.collections[0].collection.as_ref().unwrap().vectors.len(), 1);
+    assert_eq!(cluster.0.collections[0].collection.as_ref().unwrap().fields.len(), 1);
     assert!(cluster.0.jobs.iter().all(|job| job.state() == JobState::Cancelled) && cluster.0.models.len() == 1);
 }

@@ -1,6 +1,10 @@
+use omma_proto::internal::v1::{
+    Group, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel, RemoveCollection, RequestIdentity,
+    UpdateCollection,
+};
+
 use super::*;
-use omma_proto::internal::v1::{Group, MarkCollectionDeleting, Node, PutNode, RaiseFeatureLevel};
-use omma_proto::v1::{NewVector, VectorSpace};
+use crate::metadata::testing;
 
 fn node(node_id: u64, address: &str) -> Node {
     Node { node_id, address: address.into(), ..Node::default() }
@@ -30,18 +34,14 @@ fn refusal(why: MetadataRefusal) -> Outcome {
     Outcome::Refusal(why as i32)
 }
 
-fn create(name: &str, request_id: &str) -> Command {
-    Command::CreateCollection(CreateCollection {
-        name: name.into(),
-        vectors: vec![NewVector {
-            name: "v".into(),
-            vector_space: Some(VectorSpace { id: "s".into(), dimension: 4 }),
-            ..Default::default()
-        }],
-        create_time: None,
-        request_id: request_id.into(),
-        ..CreateCollection::default()
-    })
+fn create(name: &str) -> Command {
+    testing::create(testing::collection(name))
+}
+
+/// Creates a collection for a client, who may retry.
+fn request(metadata: &mut Metadata, index: u64, name: &str, request_id: &str) -> Outcome {
+    let request = Some(RequestIdentity { request_id: request_id.into(), ..RequestIdentity::default() });
+    apply(metadata, index, MetadataCommand { command: Some(create(name)), request }).outcome.unwrap()
 }
 
 fn uid(outcome: Outcome) -> u64 {
@@ -54,27 +54,27 @@ fn uid(outcome: Outcome) -> u64 {
 #[test]
 fn names_are_taken_once_and_uids_never_again() {
     let mut m = formed();
-    assert_eq!(uid(run(&mut m, 2, create("b", "r1"))), 1);
-    assert_eq!(uid(run(&mut m, 3, create("a", ""))), 2);
-    assert_eq!(uid(run(&mut m, 4, create("b", "r1"))), 1, "a retry");
-    assert_eq!(run(&mut m, 5, create("b", "r2")), refusal(MetadataRefusal::CollectionExists));
-    assert_eq!(run(&mut m, 5, create("a", "")), refusal(MetadataRefusal::CollectionExists));
-    assert_eq!(m.collections.iter().map(name_of).collect::<Vec<_>>(), ["a", "b"]);
+    assert_eq!(uid(request(&mut m, 2, "b", "r1")), 1);
+    assert_eq!(uid(run(&mut m, 3, create("a"))), 2);
+    assert_eq!(uid(request(&mut m, 4, "b", "r1")), 1, "a retry");
+    assert_eq!(request(&mut m, 5, "b", "r2"), refusal(MetadataRefusal::CollectionExists));
+    assert_eq!(run(&mut m, 5, create("a")), refusal(MetadataRefusal::CollectionExists));
+    assert_eq!(m.collections.iter().flat_map(|e| &e.collection).map(|c| &c.name).collect::<Vec<_>>(), ["a", "b"]);
 
     let mark = || Command::MarkCollectionDeleting(MarkCollectionDeleting { name: "b".into(), time: None });
     assert_eq!((uid(run(&mut m, 6, mark())), uid(run(&mut m, 7, mark()))), (1, 1));
-    assert_eq!(run(&mut m, 8, create("b", "r1")), refusal(MetadataRefusal::CollectionDeleting));
+    assert_eq!(request(&mut m, 8, "b", "r2"), refusal(MetadataRefusal::CollectionDeleting));
     let remove = |collection_uid| RemoveCollection { collection_uid, last_group_id: 1 };
     run(&mut m, 9, Command::RemoveCollection(remove(1)));
     run(&mut m, 9, Command::RemoveCollection(remove(2)));
     assert_eq!(m.collections.len(), 1, "only what is marked is removed");
-    assert_eq!(uid(run(&mut m, 10, create("b", "r3"))), 3);
+    assert_eq!(uid(request(&mut m, 10, "b", "r3")), 3);
 }
 
 #[test]
 fn a_deletion_ends_once_every_group_has_dropped_the_collection() {
     let mut m = formed();
-    run(&mut m, 2, create("a", ""));
+    run(&mut m, 2, create("a"));
     run(&mut m, 3, Command::MarkCollectionDeleting(MarkCollectionDeleting { name: "a".into(), time: None }));
     // Added after the other groups dropped the collection.
     m.groups.push(Group { group_id: 2, ..Group::default() });
@@ -98,19 +98,14 @@ fn the_feature_level_is_never_lowered() {
 #[test]
 fn an_update_changes_one_collection_once() {
     let mut m = formed();
-    let expiring = |name: &str| match create(name, "") {
-        Command::CreateCollection(create) => {
-            Command::CreateCollection(CreateCollection { expiry_attribute: "until".into(), ..create })
-        }
-        other => other,
-    };
+    let expiring = |name| testing::create(Collection { expiry_attribute: "until".into(), ..testing::collection(name) });
     let update = || {
         Command::UpdateCollection(UpdateCollection {
             name: "a".into(),
             expiry_attribute: Some("end".into()),
             picture_url: None,
-            keep_places: false,
-            default_vector: None,
+            keep_gps: false,
+            default_field: None,
         })
     };
     run(&mut m, 2, expiring("a"));
@@ -125,9 +120,9 @@ fn an_update_changes_one_collection_once() {
 #[test]
 fn the_version_grows_with_changes_only() {
     let mut m = formed();
-    run(&mut m, 5, create("a", "r"));
+    request(&mut m, 5, "a", "r");
     assert_eq!(m.version, 5);
-    run(&mut m, 6, create("a", "r"));
+    request(&mut m, 6, "a", "r");
     run(&mut m, 7, Command::PutNode(PutNode { node: Some(node(1, "a")) }));
     assert_eq!((m.version, m.epoch), (5, 1));
     run(&mut m, 8, Command::PutNode(PutNode { node: Some(node(1, "moved")) }));
@@ -138,15 +133,18 @@ fn the_version_grows_with_changes_only() {
 #[test]
 fn nothing_happens_before_there_is_a_cluster() {
     let mut m = Metadata::default();
-    assert_eq!(run(&mut m, 1, create("a", "")), refusal(MetadataRefusal::NoCluster));
+    assert_eq!(run(&mut m, 1, create("a")), refusal(MetadataRefusal::NoCluster));
     assert_eq!(m, Metadata::default());
 }
 
 #[test]
 fn invalid_commands_are_refused() {
     let mut m = formed();
-    assert_eq!(run(&mut m, 2, create("Not Valid", "")), refusal(MetadataRefusal::Invalid));
-    let no_space = CreateCollection { name: "a".into(), ..CreateCollection::default() };
-    assert_eq!(run(&mut m, 3, Command::CreateCollection(no_space)), refusal(MetadataRefusal::Invalid));
+    assert_eq!(run(&mut m, 2, create("Not Valid")), refusal(MetadataRefusal::Invalid));
+    let no_field = Collection { name: "a".into(), ..Collection::default() };
+    assert_eq!(run(&mut m, 3, testing::create(no_field)), refusal(MetadataRefusal::Invalid));
+    let no_space =
+        testing::collection_of("a", vec![omma_proto::v1::Field { vector_space: None, ..testing::supplied("v") }]);
+    assert_eq!(run(&mut m, 3, testing::create(no_space)), refusal(MetadataRefusal::Invalid));
     assert_eq!(run(&mut m, 4, Command::PutNode(PutNode { node: None })), refusal(MetadataRefusal::Invalid));
 }

@@ -12,7 +12,7 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
         let order = published(models.len(), true);
         let encoded = pipeline.pipeline.encode(picture(50), models, Flow::COMMON, soon(), order).await.unwrap();
         assert_eq!(
-            encoded.embeddings.iter().map(|vector| (vector[0] / vector[1]).round()).collect::<Vec<f32>>(),
+            encoded.embeddings.iter().map(|vector| (vector.whole[0] / vector.whole[1]).round()).collect::<Vec<f32>>(),
             means
         );
         assert!(!encoded.thumbnail.is_empty() && !encoded.colours.is_empty());

@@ -74,7 +74,7 @@ fn measure_the_index() {
             timed("  1000 keys asked for", 20, || asked.iter().filter(|key| selection.contains(**key)).count());
         }
         let index_lock = RwLock::new(std::mem::take(&mut index));
-        let bytes = timed("export", 1, || crate::attributes::fuzzing::exported(&index_lock, u64::MAX));
+        let bytes = timed("export", 1, || crate::attributes::fuzzing::exported(&index_lock));
         println!("  exported: {:.0} bytes/record", bytes.len() as f64 / count as f64);
         let mut index = timed("restore", 1, || AttributeIndex::restore(&bytes[..]).unwrap());
         (0..=count / 2).for_each(|i| index.remove(i << 12));

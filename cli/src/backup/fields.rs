@@ -1,0 +1,94 @@
+//! Gives the cluster the models of a backup's fields, and has it compute the values that the backup lacks.
+
+use omma_client::Omma;
+use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
+use omma_common::models::{computes, own_space_id, recommended};
+use omma_common::schema::{Schema, source};
+
+use super::manifest::collection_of;
+use crate::exit::CliError;
+use crate::handover;
+use crate::output::note;
+
+/// The metadata with the names that their models have in this cluster. Hands over the models that it lacks, if this machine has
+/// them. Others are an error, unless their fields may be restored `without_models`: they are then supplied ones.
+pub(super) async fn with_models(
+    omma: &Omma,
+    metadata: &BackupMetadata,
+    without_models: bool,
+) -> Result<BackupMetadata, CliError> {
+    let (mut known, mut metadata) = (omma.list_models().await?.models, metadata.clone());
+    let saved = collection_of(Some(&metadata)).clone();
+    for (was, field) in Schema::from(&saved).added().zip(metadata.collection.iter_mut().flat_map(|own| &mut own.fields))
+    {
+        let is_its = |model: &Model| was.vector_space.iter().all(|space| computes(model, space));
+        if was.has_model() && !without_models && !known.iter().any(is_its) {
+            known.push(hand_over(omma, &was, &known).await?);
+        }
+        match known.iter().find(|model| is_its(model)) {
+            _ if !was.has_model() => {}
+            Some(model) => field.model.clone_from(&model.name),
+            None => {
+                let source = if was.is_regions() { source::REGIONS } else { source::SUPPLIED }.to_owned();
+                *field = Field {
+                    source,
+                    model: String::new(),
+                    background: false,
+                    state: FieldState::Ready.into(),
+                    ..field.clone()
+                };
+            }
+        }
+    }
+    Ok(metadata)
+}
+
+async fn hand_over(omma: &Omma, field: &Field, known: &[Model]) -> Result<Model, CliError> {
+    let (name, wanted) = (&field.model, field.vector_space.clone().unwrap_or_default());
+    let space = &wanted.id;
+    let why = match handover::if_at_hand(omma, name, own_space_id(space)).await? {
+        Some(model) if computes(&model, &wanted) => return Ok(model),
+        Some(other) => {
+            // Only loading it could show its vector space.
+            if known.iter().all(|model| model.name != other.name) {
+                omma.delete_model(&other.name).await?;
+            }
+            "the one of this name on this machine is another"
+        }
+        None => "this machine has not fetched it",
+    };
+    let source = if recommended(name).is_some() { name } else { "FOLDER" };
+    Err(CliError::Failed(format!(
+        "the backup needs the model {name} with the vector space {space}. The cluster lacks it, and {why}. Nothing was \
+         restored. Run `omma model add {source}` first, or restore with --without-models"
+    )))
+}
+
+/// Says which fields of the `saved` collection have no model in the `restored` one.
+pub(super) fn tell_of_lost_models(saved: &Collection, restored: &Collection) {
+    for (was, is) in Schema::from(saved).added().zip(Schema::from(restored).added()) {
+        if was.is_vector() && was.has_model() && !is.has_model() {
+            note(format!(
+                "omma: the cluster has no model for the field {} of {}, so that takes only embeddings, and neither \
+                 pictures nor words. `omma collection add-model` adds a model that does",
+                is.name, restored.name
+            ));
+        }
+    }
+}
+
+/// Starts a job for each computed field that is not ready, or that restored images lack. Returns their names with the jobs' ids.
+pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
+    let (collection, mut jobs) = (omma.get_collection(name).await?, Vec::new());
+    for field in Schema::from(&collection).added().filter(|field| field.is_computed()) {
+        let possible = field.computed_from().map_or(collection.image_count(), |input| input.image_count());
+        if !field.is_ready() || field.image_count() < possible {
+            let mut again = field.settings().clone();
+            if let Some(projection) = &mut again.projection {
+                *projection = omma.get_projection(name, &field.name).await?;
+            }
+            jobs.push((field.name.clone(), omma.add_field(name, again).await?.job_id));
+        }
+    }
+    Ok(jobs)
+}

@@ -1,0 +1,166 @@
+"""The results of calls about duplicates and copies."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypeAlias, get_args
+
+from omma._boxes import Box, box_of
+from omma._proto import api_pb2 as pb
+from omma._values import Value, attributes_from_proto
+from omma.errors import invalid_argument
+
+DuplicateKind: TypeAlias = Literal["identical", "same_picture", "part_of", "another_shot", "raw_pair"]
+"""What two pictures are to each other. The first three are copies.
+
+- `identical`: the same bytes; without pictures, the same embedding.
+- `same_picture`: recompressed, resized, turned, mirrored, grey, or with a caption.
+- `part_of`: one is a crop of the other, or was pasted into it.
+- `another_shot`: the same scene a moment later or a step aside, or the same layout with other content.
+- `raw_pair`: a camera's raw file, and a picture that was made of it. They are never in one group."""
+
+
+def kind_to_proto(kind: DuplicateKind | None) -> str | None:
+    """Raises InvalidArgumentError for an unknown kind."""
+    if kind not in (None, *get_args(DuplicateKind)):
+        raise invalid_argument(f"kind= must be one of {', '.join(get_args(DuplicateKind))}, not {kind!r:.60}")
+    return f"DUPLICATE_KIND_{kind.upper()}" if kind else None
+
+
+def _name(enum: Any, prefix: str, number: int) -> Any:
+    """The name of a value in lower case. A newer server may have more values."""
+    return enum.Name(number if number in enum.values() else 0).removeprefix(prefix).lower()
+
+
+@dataclass(frozen=True)
+class Relation:
+    """How a stored image relates to another picture."""
+
+    kind: DuplicateKind
+    is_whole: bool = False
+    """With `part_of`: whether the image is the whole, and the other picture is the part."""
+    box: Box | None = None
+    """With `part_of`: where the part lies in the whole."""
+    differences: tuple[str, ...] = ()
+    """Any of `turned`, `mirrored`, `grey`, `brightness`, `sharpness`, `overlay`, `colours` and `content`."""
+    is_edited: bool = False
+    """Whether the image shows that it was made of the other: by a caption, a border, blur, or lost colours or highlights."""
+    transform: tuple[float, ...] = field(default=(), repr=False)
+    """Six numbers a to f: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other picture, in fractions of
+    their widths and heights."""
+
+    @property
+    def is_copy(self) -> bool:
+        """False for another shot, and for a raw file and its JPEG."""
+        return self.kind in ("identical", "same_picture", "part_of")
+
+    @staticmethod
+    def _from_proto(relation: pb.Relation) -> Relation:
+        return Relation(
+            kind=_name(pb.DuplicateKind, "DUPLICATE_KIND_", relation.kind),
+            is_whole=relation.is_whole,
+            box=box_of(relation),
+            differences=tuple(_name(pb.Difference, "DIFFERENCE_", number) for number in relation.differences),
+            is_edited=relation.is_edited,
+            transform=tuple(relation.transform),
+        )
+
+
+@dataclass(frozen=True)
+class Duplicate:
+    """A stored image that shows what another picture shows. It may be another shot: see `Relation.is_copy`."""
+
+    id: str
+    relation: Relation
+    score: float
+    """See `Hit.score`."""
+
+    @property
+    def kind(self) -> DuplicateKind:
+        """Short for `relation.kind`."""
+        return self.relation.kind
+
+    @staticmethod
+    def _from_proto(copy: pb.Duplicate) -> Duplicate:
+        return Duplicate(copy.id, Relation._from_proto(copy.relation), copy.score)
+
+
+@dataclass(frozen=True)
+class DuplicateImage:
+    """An image of a group."""
+
+    id: str
+    relation: Relation | None
+    """How it relates to the representative. None for the representative."""
+    keep: bool
+    """Whether to keep it: by the decisions, or else as Omma proposes. Other shots, and pictures that contain the
+    representative, are kept unless they are hidden."""
+    reason: str | None
+    """If it is not kept, why the kept one is preferred: `decided`, `not_cropped`, `not_edited`, `more_pixels`, `has_date`,
+    `less_compressed`, or `first_id` if they are equally good."""
+    decision: Literal["kept", "hidden"] | None
+    """What somebody has decided."""
+    identical_to: str | None = None
+    """Another image of the group, but not the representative, with the same bytes. The kind is then `identical`."""
+    file_attributes: dict[str, Value] = field(default_factory=dict, repr=False)
+    """Those of `width`, `height`, `bytes`, `format`, `taken`, `camera` and `folder` that its file knows."""
+
+    @property
+    def kind(self) -> DuplicateKind | None:
+        """Short for `relation.kind`. None for the representative."""
+        return self.relation.kind if self.relation else None
+
+    @staticmethod
+    def _from_proto(image: pb.DuplicateImage) -> DuplicateImage:
+        return DuplicateImage(
+            id=image.id,
+            relation=Relation._from_proto(image.relation) if image.HasField("relation") else None,
+            keep=image.keep,
+            reason=_name(pb.KeepReason, "KEEP_REASON_", image.reason) if image.reason else None,
+            decision=_name(pb.Decision, "DECISION_", image.decision) if image.decision else None,
+            identical_to=image.identical_to or None,
+            file_attributes=attributes_from_proto(image.file_attributes),
+        )
+
+
+@dataclass(frozen=True)
+class DuplicateGroup:
+    """Images that are copies or other shots of one of them, the representative. An image is in one group at most."""
+
+    id: str
+    """The id of the representative."""
+    images: list[DuplicateImage]
+    """2 to 1000. The representative comes first, then the others by kind and id."""
+
+    @property
+    def kept(self) -> list[str]:
+        """The ids of the images to keep."""
+        return [image.id for image in self.images if image.keep]
+
+    @property
+    def spare(self) -> list[str]:
+        """The ids of the others."""
+        return [image.id for image in self.images if not image.keep]
+
+    @staticmethod
+    def _from_proto(group: pb.DuplicateGroup) -> DuplicateGroup:
+        return DuplicateGroup(group.group_id, [DuplicateImage._from_proto(image) for image in group.images])
+
+
+@dataclass(frozen=True)
+class DuplicateCount:
+    """The images of one kind in all groups, without the representatives."""
+
+    images: int = 0
+    hidden: int = 0
+    """How many of them are hidden."""
+
+
+def counts_from_proto(response: pb.ListDuplicatesResponse) -> dict[DuplicateKind, DuplicateCount]:
+    """Has every kind that a group can have, so that no lookup fails."""
+    counts = {kind: DuplicateCount() for kind in get_args(DuplicateKind) if kind != "raw_pair"}
+    for count in response.counts:
+        counts[_name(pb.DuplicateKind, "DUPLICATE_KIND_", count.kind)] = DuplicateCount(
+            count.image_count, count.hidden_count
+        )
+    return counts

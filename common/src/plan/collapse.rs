@@ -1,0 +1,96 @@
+//! Limits the hits for each value of an attribute, for example to one picture per product.
+
+use std::collections::HashMap;
+
+use omma_proto::v1::AttributeValue;
+use omma_proto::v1::attribute_value::Kind;
+
+use crate::attribute_keys::value_key;
+
+/// Decides which hits to keep, one after the other, best first.
+#[derive(Debug)]
+pub struct Collapser {
+    most: usize,
+    kept: HashMap<Vec<u8>, usize>,
+}
+
+impl Collapser {
+    /// Keeps at most `most` hits for each value.
+    pub fn new(most: usize) -> Self {
+        Self { most, kept: HashMap::new() }
+    }
+
+    /// Admits and counts the next hit, unless its value is full. A hit without a value is admitted.
+    /// A list of strings counts for each of its strings.
+    pub fn try_admit(&mut self, value: Option<&AttributeValue>) -> bool {
+        self.admit(value, usize::MAX)
+    }
+
+    /// As [`Collapser::try_admit`], for a shard group, which sees only some of the hits: refuses only those that are
+    /// refused whatever the others are. So a hit with several values does not count. If another group fills one of its
+    /// values, the rest stay free.
+    pub fn try_admit_partial(&mut self, value: Option<&AttributeValue>) -> bool {
+        self.admit(value, 1)
+    }
+
+    /// Whether all values of a hit are free. It then counts for them, if there are at most `most_values`.
+    fn admit(&mut self, value: Option<&AttributeValue>, most_values: usize) -> bool {
+        let names: Vec<_> = single_values(value).iter().map(value_key).collect();
+        let free = names.iter().all(|name| self.kept.get(name).is_none_or(|kept| *kept < self.most));
+        if free && names.len() <= most_values {
+            names.into_iter().for_each(|name| *self.kept.entry(name).or_default() += 1);
+        }
+        free
+    }
+
+    /// Those values of a hit that already have all their hits.
+    pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
+        let is_full = |value: &AttributeValue| self.kept.get(&value_key(value)).is_some_and(|kept| *kept >= self.most);
+        single_values(value).into_iter().filter(is_full).collect()
+    }
+}
+
+fn single_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {
+    match value.and_then(|value| value.kind.as_ref()) {
+        None => Vec::new(),
+        Some(Kind::StringListValue(list)) => {
+            let text = |text: &String| AttributeValue { kind: Some(Kind::StringValue(text.clone())) };
+            let mut strings: Vec<_> = list.values.iter().map(text).collect();
+            strings.sort_by_cached_key(value_key);
+            strings.dedup();
+            strings
+        }
+        Some(kind) => vec![AttributeValue { kind: Some(kind.clone()) }],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::v1::StringList;
+
+    use super::*;
+
+    #[test]
+    fn each_value_gets_at_most_its_hits() {
+        let value = |kind| Some(AttributeValue { kind: Some(kind) });
+        let list = |texts: &[&str]| {
+            value(Kind::StringListValue(StringList { values: texts.iter().map(|t| (*t).to_owned()).collect() }))
+        };
+        let mut hits = Collapser::new(2);
+        for (value, kept) in [
+            (value(Kind::IntegerValue(5)), true),
+            (value(Kind::FloatValue(5.0)), true),
+            (value(Kind::IntegerValue(5)), false),
+            (value(Kind::StringValue("5".into())), true),
+            (list(&["5", "5", "6"]), true),
+            (list(&["6", "5"]), false),
+            (list(&["6"]), true),
+            (None, true),
+            (None, true),
+            (None, true),
+        ] {
+            assert_eq!(hits.try_admit(value.as_ref()), kept, "{value:?}");
+        }
+        assert_eq!(hits.full_among(list(&["7", "5"]).as_ref()), single_values(list(&["5"]).as_ref()));
+    }
+}

@@ -1,0 +1,92 @@
+//! Turns the values that shard groups return into what callers see.
+
+use omma_proto::internal::v1::{CarryOver, GroupImage};
+use omma_proto::v1::{Collection, Embedding, Image};
+use prost::Message;
+use prost_types::Timestamp;
+
+use super::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
+use super::succession::{Fate, passes_on};
+use super::values::{self, Values};
+use super::{FieldView, Schema};
+use crate::file_attributes::Attributes;
+use crate::ids::FieldId;
+
+const MICROS: i64 = 1_000_000;
+
+/// What a caller wants of an image besides its attributes, and the values of its scalar fields.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Parts {
+    /// See `Image.embeddings`.
+    pub embeddings: bool,
+    /// See `Image.thumbnail`.
+    pub thumbnail: bool,
+    /// See `Image.carry_over`.
+    pub carry_over: bool,
+}
+
+impl Parts {
+    /// The fields whose values these need.
+    pub fn field_ids(self, schema: Schema) -> Vec<FieldId> {
+        let is_needed = |field: &FieldView| {
+            [ATTRIBUTES, FILE].contains(&field.id)
+                || field.is_scalar()
+                || (self.embeddings && field.is_vector())
+                || (self.thumbnail && field.id == THUMBNAIL)
+                || (self.carry_over && is_carried_over(*field))
+        };
+        schema.all().filter(is_needed).map(|field| field.id).collect()
+    }
+
+    /// The image of `collection` that has the values of [`Parts::field_ids`].
+    pub fn image(self, collection: &Collection, image: GroupImage) -> Image {
+        let (schema, GroupImage { id, content_digest, create_micros, etag, needs_picture, values }) =
+            (Schema::from(collection), image);
+        let (attributes, file_attributes) = values::own_and_file(&values);
+        let embedding = |field: FieldView| {
+            Some((field.name.clone(), Embedding { values: values::whole_embedding(&values, field.id)? }))
+        };
+        let mut carried = values.clone();
+        carried.retain(|id, _| self.carry_over && schema.get(*id).is_some_and(is_carried_over));
+        let carry_over =
+            CarryOver { collection_uid: collection.uid, content_digest: content_digest.clone(), values: carried };
+        Image {
+            id,
+            attributes,
+            file_attributes,
+            fields: scalars(schema, &values),
+            embeddings: schema
+                .added()
+                .filter(|field| self.embeddings && field.is_vector())
+                .filter_map(embedding)
+                .collect(),
+            thumbnail: values.get(&THUMBNAIL).map(|thumbnail| thumbnail.to_vec()).unwrap_or_default(),
+            carry_over: if carry_over.values.is_empty() { Vec::new() } else { carry_over.encode_to_vec() },
+            content_digest: content_digest.to_vec(),
+            create_time: Some(timestamp(create_micros)),
+            etag,
+            needs_picture,
+        }
+    }
+}
+
+/// Whether `Image.carry_over` has the field. Each put has attributes of its own.
+pub fn is_carried_over(field: FieldView) -> bool {
+    field.id != ATTRIBUTES && passes_on(field.origin(), Fate::Renamed)
+}
+
+/// See `Image.fields`.
+pub fn scalars(schema: Schema, values: &Values) -> Attributes {
+    let named = |field: FieldView| Some((field.name.clone(), values::scalar(values, field.id)?));
+    schema.all().filter(|field| field.is_scalar()).filter_map(named).collect()
+}
+
+/// Converts microseconds since 1970.
+pub fn timestamp(micros: i64) -> Timestamp {
+    Timestamp { seconds: micros.div_euclid(MICROS), nanos: (micros.rem_euclid(MICROS) * 1000) as i32 }
+}
+
+/// The inverse of [`timestamp`].
+pub fn micros(time: Timestamp) -> i64 {
+    time.seconds.saturating_mul(MICROS).saturating_add(i64::from(time.nanos) / 1000)
+}

@@ -1,0 +1,119 @@
+//! Writes a backup back: first its collection, then its images.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use futures::future::try_join_all;
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::MAX_SUBSCRIPTIONS;
+use omma_common::schema;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::v1 as pb;
+
+use crate::api::call::propose::propose;
+use crate::api::call::refusals::not_created;
+use crate::api::call::request_id::{WriteId, identity};
+use crate::api::collections::define;
+use crate::api::subscriptions::manage;
+use crate::cluster_map::{ClusterMap, Collection};
+use crate::context::Context;
+use crate::router::call_leader;
+use crate::router::moves::{by_group, repeat_if_moved};
+use crate::validate;
+
+/// Most images of one `RestoreImages` call.
+const MAX_IMAGES: usize = 256;
+
+pub(crate) async fn collection(
+    context: Context,
+    request: pb::RestoreCollectionRequest,
+) -> Result<pb::RestoreCollectionResponse, ApiError> {
+    let (identity, name) = (identity(&context, &request, &request.request_id)?, request.collection);
+    validate::collection_name("collection", &name)?;
+    let pb::BackupMetadata { collection, subscriptions } = request.metadata.unwrap_or_default();
+    validate::at_most(
+        "metadata.subscriptions",
+        ["has", "entries"],
+        subscriptions.len(),
+        "subscriptions",
+        MAX_SUBSCRIPTIONS,
+    )?;
+    let saved = collection.ok_or_else(|| ApiError::field("metadata.collection", "must be set"))?;
+    check_saved(&saved)?;
+    let saved = pb::Collection { name: name.clone(), create_time: Some(SystemTime::now().into()), ..saved };
+    let wanted = Collection {
+        entry: Box::pin(define::collection(&context, "metadata.collection.", saved)).await?,
+        ..Default::default()
+    };
+    wanted.default_field("metadata.collection.default_field")?;
+    if !wanted.entry.embedding_field.is_empty() {
+        wanted.vector("metadata.collection.embedding_field", &wanted.entry.embedding_field)?;
+    }
+    let restored = |(i, one): (usize, &pb::BackupSubscription)| {
+        manage::restored(&format!("metadata.subscriptions[{i}].definition"), &one.definition, &wanted)
+    };
+    let subscriptions = subscriptions.iter().enumerate().map(restored).collect::<Result<_, _>>()?;
+
+    let restore = node::RestoreCollection { collection: Some(wanted.entry.clone()), subscriptions };
+    let done = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let collection = done.map_err(|refusal| not_restored(refusal, &map, &wanted))?.collection;
+    if let Some((now, newest)) = map.pinned_collection(collection.uid).zip(map.subscriptions(collection.uid).last()) {
+        manage::announce(&context, now, newest.id).await?;
+    }
+    Ok(pb::RestoreCollectionResponse { collection: Some(collection) })
+}
+
+/// Checks the parts of a saved collection that a new one does not have. They would reach the log of the metadata group.
+fn check_saved(saved: &pb::Collection) -> Result<(), ApiError> {
+    let at = |name: &str| format!("metadata.collection.{name}");
+    let names =
+        [("name", &saved.name), ("default_field", &saved.default_field), ("embedding_field", &saved.embedding_field)];
+    for (part, name) in names.into_iter().filter(|(_, name)| !name.is_empty()) {
+        validate::collection_name(&at(part), name)?;
+    }
+    saved.vector_space.iter().try_for_each(|space| validate::vector_space(&at("vector_space"), space))?;
+    validate::bytes_at_most(&at("digest"), saved.digest.len(), "digest bytes", blake3::OUT_LEN)
+}
+
+fn not_restored(refusal: MetadataRefusal, map: &ClusterMap, wanted: &Collection) -> ApiError {
+    let name = &wanted.entry.name;
+    match (refusal, map.collections.get(name)) {
+        (MetadataRefusal::CollectionExists, Some(actual)) => {
+            let differences = schema::differences(&actual.entry, &wanted.entry).join("; ");
+            let text = format!(
+                "collection {name:?} exists, but {differences}: restore under another name, or delete it first"
+            );
+            ApiError::new(Reason::CollectionExists, text).with("collection", name)
+        }
+        (MetadataRefusal::TooManySubscriptions, _) => manage::error(refusal, wanted, ""),
+        _ => not_created(refusal, name),
+    }
+}
+
+pub(crate) async fn images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::RestoreImagesRequest>,
+) -> Result<pb::RestoreImagesResponse, ApiError> {
+    let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
+    validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
+    let (cluster, deadline, limits) = (context.cluster(), context.deadline, &context.coordinator.limits);
+    let checked = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &collection, limits);
+    let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
+    let (collection, records) = (&collection, &records);
+    let send = |map: Arc<ClusterMap>| async move {
+        let writes = by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| {
+            let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+            call_leader(cluster, group, deadline, node::ImportRecordsRequest { header, records, request_id })
+        });
+        // A group that has written its records already repeats its answer. An unknown outcome ends the call.
+        match try_join_all(writes).await {
+            Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
+            written => Ok(written),
+        }
+    };
+    repeat_if_moved(&context, 0, send).await??;
+    Ok(pb::RestoreImagesResponse { restored_count: request.images.len() as u32 })
+}

@@ -1,0 +1,91 @@
+//! Runs a handler for the fuzzer, in a coordinator that knows no cluster.
+
+use std::sync::{Arc, LazyLock};
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::source;
+use omma_common::tls::Dialer;
+use omma_proto::v1 as pb;
+use prost::Message;
+use tokio::runtime::{Builder, Runtime};
+use tonic::Request;
+
+use crate::AccessArgs;
+use crate::access::{Access, Admitted, Caller, ClientId, RequestMemory};
+use crate::cluster_map::{ClusterCache, Collection};
+use crate::config::Limits;
+use crate::context::{Context, Coordinator};
+use crate::node_client::Nodes;
+
+pub(crate) type Checked = Result<(), ApiError>;
+
+/// Gives the bytes of a message to the handler of its call.
+pub(crate) type Handler = Box<dyn Fn(&[u8]) -> Checked + Send + Sync>;
+
+pub(crate) fn handler<M: Message + Default + 'static, T, F>(handler: fn(Context, M) -> F) -> Handler
+where
+    F: Future<Output = Result<T, ApiError>> + 'static,
+{
+    Box::new(move |bytes| handle(bytes, handler))
+}
+
+pub(crate) fn in_collection<M, T, F>(handler: fn(Context, Arc<Collection>, Arc<M>) -> F) -> Handler
+where
+    M: Message + Default + 'static,
+    F: Future<Output = Result<T, ApiError>> + 'static,
+{
+    Box::new(move |bytes| handle(bytes, |context, message| handler(context, collection(), Arc::new(message))))
+}
+
+/// Returns the handler's error, unless the message was good and only the cluster is missing. The transport refuses
+/// bytes that do not decode.
+fn handle<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> Checked
+where
+    M: Message + Default,
+    F: Future<Output = Result<T, ApiError>>,
+{
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+        Builder::new_current_thread().enable_time().build().unwrap_or_else(|error| panic!("no runtime: {error}"))
+    });
+    let Ok(message) = M::decode(bytes) else { return Ok(()) };
+    let handled = RUNTIME.block_on(async { handler(context()?, message).await });
+    handled.map(drop).or_else(|error| if error.reason == Reason::ClusterForming { Ok(()) } else { Err(error) })
+}
+
+/// A coordinator that knows no shard node, so that handlers end after their checks.
+pub(crate) fn coordinator() -> Arc<Coordinator> {
+    let cluster = ClusterCache::new(vec![], Nodes::new(Dialer::default(), None));
+    let access = Access::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
+    let (_, shutdown) = omma_common::shutdown::channel();
+    Arc::new(Coordinator::new(cluster, Limits::default(), access, shutdown))
+}
+
+fn context() -> Result<Context, ApiError> {
+    static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
+    let (client, clients) = (ClientId(0), &COORDINATOR.clients);
+    let (memory, permit) = (RequestMemory::new(clients, client), Arc::new(clients.requests.guard(client.0)));
+    let mut request = Request::new(());
+    request.extensions_mut().insert(Admitted { caller: Arc::new(Caller::unrestricted()), client, memory, permit });
+    Context::new(&COORDINATOR, &request)
+}
+
+fn collection() -> Arc<Collection> {
+    let field = |id, name: &str, source: &str| pb::Field {
+        id,
+        name: name.into(),
+        kind: pb::FieldKind::Vector.into(),
+        source: source.into(),
+        vector_space: Some(pb::VectorSpace { id: "s".into(), dimension: 2 }),
+        state: pb::FieldState::Ready.into(),
+        ..Default::default()
+    };
+    let fields = vec![field(16, "m", source::MODEL), field(17, "own", source::SUPPLIED)];
+    let entry = pb::Collection {
+        name: "c".into(),
+        fields,
+        default_field: "m".into(),
+        embedding_field: "m".into(),
+        ..Default::default()
+    };
+    Arc::new(Collection { entry, deleting: false, last_field_id: 17, cluster_id: "x".into() })
+}

@@ -1,0 +1,99 @@
+//! Turns refusals of the metadata group into errors.
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::{
+    MAX_COLLECTIONS, MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_PROJECTIONS, MAX_VECTOR_FIELDS,
+};
+use omma_proto::internal::v1::MetadataRefusal;
+
+use crate::cluster_map::cache::unknown_collection;
+
+/// The error for a client who named `collection`.
+pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
+    let (reason, text) = match refusal {
+        MetadataRefusal::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
+        MetadataRefusal::CollectionNotFound => return unknown_collection(collection),
+        MetadataRefusal::CollectionDeleting => {
+            (Reason::CollectionDeleting, format!("collection {collection:?} is still being deleted"))
+        }
+        MetadataRefusal::TooManyCollections => return too_many(MAX_COLLECTIONS),
+        MetadataRefusal::IsAlias => {
+            let problem = "is an alias; this call needs the collection's own name";
+            return ApiError::field("collection", problem).with("collection", collection);
+        }
+        MetadataRefusal::Invalid => {
+            (Reason::InvalidArgument, format!("the metadata leader refused collection {collection:?} as invalid"))
+        }
+        other => return of_fields(other, collection),
+    };
+    ApiError::new(reason, text).with("collection", collection)
+}
+
+pub(crate) fn too_many(most: usize) -> ApiError {
+    let text = format!("the cluster already has the maximum of {most} collections");
+    ApiError::new(Reason::TooManyCollections, text).with_limit("max-collections", most)
+}
+
+/// The error for a client who wanted to change the fields of `collection`.
+fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
+    let (reason, problem) = match refusal {
+        MetadataRefusal::FieldNotFound => {
+            (Reason::FieldNotFound, "has no field of this name, or none that can be used so")
+        }
+        MetadataRefusal::FieldExists => (
+            Reason::FieldExists,
+            "has a field of this name or this model already, with other settings: `omma collection get` shows them",
+        ),
+        MetadataRefusal::FieldInUse => (
+            Reason::FieldInUse,
+            "searches by this field, and no other model is ready to take over: wait for its job, or choose another default",
+        ),
+        MetadataRefusal::FieldNeeded => (
+            Reason::FieldInUse,
+            "has a learned field or a subscription that needs this one: drop that first (`omma subscription list` has their fields)",
+        ),
+        MetadataRefusal::TooManyProjections => {
+            let (count, mib) = (MAX_PROJECTIONS.0, MAX_PROJECTIONS.1 >> 20);
+            let own = MAX_PROJECTION_BYTES_OF_COLLECTION >> 20;
+            let limits =
+                format!("a cluster has at most {count} projections of {mib} MiB together, and a collection {own} MiB");
+            let text = format!("{limits}: drop a learned field");
+            return ApiError::new(Reason::TooManyCollections, text).with_limit("projections", count);
+        }
+        MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
+        MetadataRefusal::TooManyFields => {
+            let problem = format!(
+                "is one too many: a collection has at most {MAX_FIELDS}, and {MAX_VECTOR_FIELDS} with embeddings"
+            );
+            return ApiError::field("field", problem).with_limit("fields", MAX_FIELDS);
+        }
+        other => return other_refusal(other),
+    };
+    ApiError::new(reason, format!("collection {collection:?} {problem}")).with("collection", collection)
+}
+
+/// The error for a refusal that is not about what the client named.
+pub(crate) fn other_refusal(refusal: MetadataRefusal) -> ApiError {
+    if refusal == MetadataRefusal::TooManyJobs {
+        return ApiError::new(
+            Reason::Overloaded,
+            "too many jobs have not ended: wait for some, or cancel them (`omma jobs`)",
+        );
+    }
+    if refusal == MetadataRefusal::NoCluster {
+        return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");
+    }
+    let text = format!("the metadata leader refused the command for an unexpected reason: {refusal:?}");
+    ApiError::new(Reason::Internal, text)
+}
+
+/// The error for a client who wanted to create the collection `name`.
+pub(crate) fn not_created(refusal: MetadataRefusal, name: &str) -> ApiError {
+    match refusal {
+        MetadataRefusal::IsAlias => {
+            ApiError::new(Reason::CollectionExists, format!("{name:?} is an alias of a collection"))
+                .with("collection", name)
+        }
+        other => refused(other, name),
+    }
+}

@@ -1,0 +1,111 @@
+//! What every call with one request goes through before and after its handler: the caller's rights, the deadline, the
+//! collection, and the logs.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_common::log_limit::{LogLimit, LogPermit};
+use omma_common::serve::ConnectInfo;
+use omma_common::telemetry;
+use prost::Message;
+use tonic::{Request, Response};
+
+use super::{Api, RpcResult};
+use crate::access::{AuditEvent, CANCELLED, RefusalCost, Scope};
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::validate;
+
+/// Says what a message concerns.
+pub(crate) type ScopeOf<Req> = fn(&Req) -> Scope<'_>;
+
+/// What the logs know of a call.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Rpc {
+    pub(crate) name: &'static str,
+    pub(crate) is_read: bool,
+}
+
+/// Serves one call: applies its deadline, checks the caller's right to the message's scope, and writes the logs. It runs
+/// in the server's span.
+pub(crate) async fn serve<Req: Message, Res: Message, Fut>(
+    api: Api,
+    Rpc { name: rpc, is_read }: Rpc,
+    request: Request<Req>,
+    scope: ScopeOf<Req>,
+    handler: impl FnOnce(Context, Req) -> Fut,
+) -> RpcResult<Res>
+where
+    Fut: Future<Output = Result<Res, ApiError>>,
+{
+    let (context, begun) = (Context::new(&api.0, &request)?, Instant::now());
+    let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
+    let message = request.into_inner();
+    let (scope, bytes) = (scope(&message), message.encoded_len());
+    let collection = context.audited_name(scope);
+    let who = context.caller.name.as_deref();
+    let mut event = AuditEvent { who, address, rpc, is_read, collection: &collection, outcome: CANCELLED };
+    let answer = match context.authorise(&scope) {
+        Ok(()) => context.deadline.run(rpc, handler(context.clone(), message)).await.and_then(|answer| answer),
+        Err(denied) => Err(denied),
+    };
+    let answer = answer.and_then(check_size);
+    log(rpc, begun.elapsed(), answer.as_ref().err());
+    event.outcome = answer.as_ref().err().map_or("OK", |e| e.reason.name());
+    drop(event);
+    if let Err(error) = &answer {
+        context.delay_refusal(RefusalCost::of(error, bytes)).await;
+    }
+    Ok(Response::new(answer?))
+}
+
+/// Finds the collection of a message for its handler. That runs again if the collection was deleted and created again or has
+/// other vectors, and this coordinator did not know that.
+pub(crate) async fn in_collection<Req: 'static, Res, Fut>(
+    context: Context,
+    message: Req,
+    scope: ScopeOf<Req>,
+    handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
+) -> Result<Res, ApiError>
+where
+    Fut: Future<Output = Result<Res, ApiError>>,
+{
+    let message = Arc::new(message);
+    let scope = scope(&message);
+    validate::collection_name("collection", scope.collection())?;
+    validate::part_count(&*message, &context.coordinator.limits)?;
+    let mut collection = context.collection(scope).await?;
+    loop {
+        match handler(context.clone(), Arc::clone(&collection), Arc::clone(&message)).await {
+            Err(error) => collection = context.changed_collection(scope, &collection, error).await?,
+            answer => return answer,
+        }
+    }
+}
+
+/// Refuses an answer that is too large for gRPC: the caller must ask for less.
+fn check_size<Res: Message>(answer: Res) -> Result<Res, ApiError> {
+    let (bytes, limit) = (answer.encoded_len(), MAX_MESSAGE_BYTES);
+    if bytes <= limit {
+        return Ok(answer);
+    }
+    let text = format!("the answer has {bytes} bytes, and a message can have {limit}: ask for less at once");
+    Err(ApiError::new(Reason::MessageTooLarge, text).with_limit("message bytes", limit))
+}
+
+/// Logs one line per request: bugs and damage as warnings, with a limit, everything else at `debug`.
+fn log(rpc: &'static str, took: Duration, error: Option<&ApiError>) {
+    static FAILURES: LogLimit = LogLimit::new();
+    let (millis, trace_id) = (took.as_secs_f64() * 1e3, telemetry::trace_id());
+    match error {
+        None => tracing::debug!(rpc, millis, trace_id, "answered"),
+        Some(e) if matches!(e.reason, Reason::Internal | Reason::DataLoss) => {
+            if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
+                tracing::warn!(rpc, millis, trace_id, reason = e.reason.name(), error = %e, skipped, "failed");
+            }
+        }
+        Some(e) => tracing::debug!(rpc, millis, trace_id, reason = e.reason.name(), error = %e, "refused"),
+    }
+}

@@ -1,0 +1,29 @@
+//! The cluster: its status, its nodes and their moves, and its models.
+
+pub(super) mod models;
+mod moves;
+pub(super) mod nodes;
+pub(super) mod status;
+
+use omma_common::error::ApiError;
+use omma_proto::v1 as pb;
+
+use crate::context::Context;
+
+pub(crate) async fn cluster_status(
+    context: Context,
+    _: pb::GetClusterStatusRequest,
+) -> Result<pb::GetClusterStatusResponse, ApiError> {
+    let map = context.cluster().map().await?;
+    let answers = status::ask_nodes(context.cluster(), &map).await;
+    Ok(pb::GetClusterStatusResponse {
+        cluster_id: map.cluster_id.clone(),
+        epoch: map.epoch,
+        nodes: status::nodes(&map, &answers),
+        groups: status::groups(&map, &answers),
+        vector_space: map.encoder_space.clone(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        moves_paused: map.moves_paused,
+        wanted_group_count: map.wanted_groups,
+    })
+}

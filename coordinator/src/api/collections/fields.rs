@@ -1,0 +1,68 @@
+//! Adds fields to collections, and drops them.
+
+use std::time::SystemTime;
+
+use omma_common::error::ApiError;
+use omma_common::filter::exists;
+use omma_proto::internal::v1 as node;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::v1 as pb;
+
+use super::define::Means;
+use crate::api::call::propose::change;
+use crate::api::call::request_id::identity;
+use crate::cluster_map::Collection;
+use crate::cluster_map::cache::unknown_collection;
+use crate::context::Context;
+use crate::reads::count::count;
+use crate::router::GroupReader;
+use crate::scatter::freshness::Freshness;
+use crate::validate;
+
+pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    add_once(&context, &identity, request).await
+}
+
+/// Adds a field for the request with this `identity`.
+pub(super) async fn add_once(
+    context: &Context,
+    identity: &node::RequestIdentity,
+    request: pb::AddFieldRequest,
+) -> Result<pb::AddFieldResponse, ApiError> {
+    let name = request.collection;
+    validate::collection_name("collection", &name)?;
+    let new = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
+    let means = Means::read(context, std::slice::from_ref(&new)).await?;
+    let collection = means.map.collection(&name).ok_or_else(|| unknown_collection(&name))?;
+    let new = means.field(context, "field.", new, &collection.entry).await?;
+    Box::pin(check_unused(context, collection, &new)).await?;
+    let add = node::AddField { collection: name.clone(), field: Some(new), time: Some(SystemTime::now().into()) };
+    let done = change(context, identity, &name, Command::AddField(add)).await?;
+    Ok(pb::AddFieldResponse { collection: Some(done.collection), job_id: done.job_id })
+}
+
+/// Refuses a field that filters would know by the name of an attribute that images have.
+async fn check_unused(context: &Context, collection: &Collection, new: &pb::Field) -> Result<(), ApiError> {
+    if !collection.schema().view(new).is_scalar() || collection.schema().named(&new.name).is_some() {
+        return Ok(());
+    }
+    let reader = GroupReader { context, collection, freshness: &Freshness::linearizable() };
+    match count(reader, Some(&exists(&new.name)), &[], 0).await?.image_count {
+        0 => Ok(()),
+        images => Err(ApiError::field(
+            "field.name",
+            format!("is that of an attribute, which {images} images have: choose another name"),
+        )),
+    }
+}
+
+pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Result<pb::DropFieldResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    let pb::DropFieldRequest { collection: name, field, request_id: _ } = request;
+    validate::collection_name("collection", &name)?;
+    validate::collection_name("field", &field)?;
+    let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
+    let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
+    Ok(pb::DropFieldResponse { collection: Some(done.collection) })
+}

@@ -1,0 +1,121 @@
+//! Learns a projection from labels, and adds it as a field if it is better than its input.
+
+mod labels;
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::MAX_PROJECTED_DIMENSION;
+use omma_common::schema::FieldView;
+use omma_common::vector::to_bytes;
+use omma_learn::{Chosen, Method};
+use omma_proto::v1 as pb;
+use tokio::sync::Semaphore;
+
+use super::fields;
+use crate::api::call::request_id::identity;
+use crate::cluster_map::Collection;
+use crate::cluster_map::cache::unknown_collection;
+use crate::context::{Context, compute};
+use crate::router::GroupReader;
+use crate::scatter::freshness::Freshness;
+use crate::validate;
+
+/// One request of a process learns at a time: it takes a core for seconds, and hundreds of megabytes.
+static LEARNING: Semaphore = Semaphore::const_new(1);
+const USUAL_NAME: &str = "learned";
+
+pub(crate) async fn learn(
+    context: Context,
+    request: pb::LearnProjectionRequest,
+) -> Result<pb::LearnProjectionResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    validate::collection_name("collection", &request.collection)?;
+    for (field, name) in
+        [("name", &request.name), ("input", &request.input)].into_iter().filter(|(_, name)| !name.is_empty())
+    {
+        validate::collection_name(field, name)?;
+    }
+    labels::check(&request)?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    if map.aliases.contains_key(&request.collection) {
+        return Err(ApiError::field("collection", "is an alias; learning needs the collection's own name"));
+    }
+    let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
+    let (input, freshness) = (input(collection, &request.input)?, Freshness::linearizable());
+    let turn = LEARNING.acquire().await.map_err(|closed| ApiError::new(Reason::Internal, closed.to_string()))?;
+    let reader = GroupReader { context: &context, collection, freshness: &freshness };
+    let (classes, mut answer) = Box::pin(labels::read(reader, input, &request)).await?;
+    let all_classes = request.all_classes;
+    // The computation keeps the turn, even if its caller gives up.
+    let (learned, _) = compute(move || (omma_learn::learn(&classes, all_classes), turn)).await?;
+    answer.evaluations = learned.evaluations.iter().map(evaluation).collect();
+    answer.set_method(method(learned.chosen.as_ref().and_then(|chosen| chosen.trial.method)));
+    if let Some(chosen) = learned.chosen.filter(|_| !request.dry_run) {
+        let projection = projection(&chosen);
+        let name = if request.name.is_empty() { free_name(collection, &projection) } else { request.name };
+        let field = Some(pb::Field {
+            name: name.clone(),
+            input: input.name.clone(),
+            projection: Some(projection),
+            ..Default::default()
+        });
+        let add = pb::AddFieldRequest { collection: request.collection, field, request_id: String::new() };
+        let added = Box::pin(fields::add_once(&context, &identity, add)).await?;
+        // A repeated request gets the collection as its first attempt has left it, which may have chosen another name.
+        let mut names = Vec::from_iter(added.collection.into_iter().flat_map(|own| own.fields).map(|field| field.name));
+        answer.field = if names.contains(&name) { name } else { names.pop().unwrap_or(name) };
+        answer.job_id = added.job_id;
+    }
+    Ok(answer)
+}
+
+fn input<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {
+    let input =
+        if name.is_empty() { collection.default_field("input")?.base() } else { collection.vector("input", name)? };
+    if let Some(base) = input.computed_from() {
+        return Err(ApiError::field("input", format!("is learned itself: learn from {:?}", base.name)));
+    }
+    if !input.is_ready() {
+        return Err(ApiError::field("input", "is still being backfilled: wait for its job"));
+    }
+    validate::at_most(
+        "input",
+        ["has", "dimensions"],
+        input.dimension(),
+        "projected dimension",
+        MAX_PROJECTED_DIMENSION,
+    )?;
+    Ok(input)
+}
+
+fn projection(chosen: &Chosen) -> pb::Projection {
+    let quality = chosen.trial.known_classes.or(chosen.trial.new_classes).unwrap_or_default();
+    let (unrelated_score, match_threshold) =
+        (quality.unrelated_score, quality.unrelated_score.midpoint(quality.same_score));
+    pb::Projection { weights: to_bytes(&chosen.numbers), unrelated_score, match_threshold, ..Default::default() }
+}
+
+/// The name that the collection has for this projection, or else a new one.
+fn free_name(collection: &Collection, projection: &pb::Projection) -> String {
+    let (fields, digest) = (&collection.entry.fields, blake3::hash(&projection.weights));
+    let same = fields.iter().find(|field| field.projection.as_ref().is_some_and(|own| digest == own.digest[..]));
+    let mut names = std::iter::once(USUAL_NAME.to_owned()).chain((2..).map(|n| format!("{USUAL_NAME}-{n}")));
+    let new = || names.find(|name| fields.iter().all(|field| field.name != *name));
+    same.map(|field| field.name.clone()).or_else(new).unwrap_or_default()
+}
+
+fn method(method: Option<Method>) -> pb::LearningMethod {
+    match method {
+        None => pb::LearningMethod::None,
+        Some(Method::Whitening) => pb::LearningMethod::Whitening,
+        Some(Method::Lda) => pb::LearningMethod::Lda,
+    }
+}
+
+fn evaluation(trial: &omma_learn::Evaluation) -> pb::Evaluation {
+    let quality = |omma_learn::Quality { precision, mean_average_precision, .. }| pb::Quality {
+        precision_at_1: precision,
+        mean_average_precision,
+    };
+    let [known_classes, new_classes] = [trial.known_classes, trial.new_classes].map(|own| own.map(quality));
+    pb::Evaluation { method: method(trial.method).into(), known_classes, new_classes }
+}

@@ -1,0 +1,214 @@
+//! Creates, shows, changes and deletes collections. Changes are proposed to the metadata leader; a
+//! deletion also goes to every shard group. For aliases see [`super::aliases`].
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use futures::future::try_join_all;
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::GroupId;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{self as node, MetadataRefusal};
+use omma_proto::v1 as pb;
+
+use super::define;
+use crate::api::call::propose::{Done, change, propose, refresh_map};
+use crate::api::call::refusals::{not_created, refused};
+use crate::api::call::request_id::identity;
+use crate::api::cluster::status;
+use crate::cluster_map::Collection;
+use crate::cluster_map::cache::unknown_collection;
+use crate::context::Context;
+use crate::reads::pages;
+use crate::router::call_leader;
+use crate::validate;
+
+pub(crate) async fn create(
+    context: Context,
+    request: pb::CreateCollectionRequest,
+) -> Result<pb::CreateCollectionResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    let pb::CreateCollectionRequest {
+        collection: name,
+        vector_space,
+        mut fields,
+        quantization,
+        without_thumbnails,
+        keep_gps,
+        picture_url,
+        expiry_attribute,
+        request_id: _,
+    } = request;
+    validate::collection_name("collection", &name)?;
+    if vector_space.is_some() && !fields.is_empty() {
+        return Err(ApiError::field("vector_space", "cannot be combined with fields"));
+    }
+    fields.iter_mut().for_each(|field| field.set_state(pb::FieldState::Ready));
+    let create_time = Some(SystemTime::now().into());
+    let wanted = pb::Collection {
+        name: name.clone(),
+        vector_space,
+        fields,
+        create_time,
+        quantization,
+        without_thumbnails,
+        keep_gps,
+        picture_url,
+        expiry_attribute,
+        ..Default::default()
+    };
+    let collection = Some(Box::pin(define::collection(&context, "", wanted)).await?);
+    let done =
+        propose(&context, Some(&identity), Command::CreateCollection(node::CreateCollection { collection })).await?;
+    let collection = done.map_err(|refusal| not_created(refusal, &name))?.collection;
+    refresh_map(&context).await;
+    Ok(pb::CreateCollectionResponse { collection: Some(collection) })
+}
+
+pub(crate) async fn get(
+    context: Context,
+    request: pb::GetCollectionRequest,
+) -> Result<pb::GetCollectionResponse, ApiError> {
+    validate::collection_name("collection", &request.collection)?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
+    context.caller.authorise_collection(&collection.entry.name, &request.collection)?;
+    let nodes = status::ask_nodes(context.cluster(), &map).await;
+    let leader = |group| context.cluster().leaders.borrow().of(group).node_id;
+    let collection = status::with_content(collection.entry.clone(), &map, &nodes, leader)?;
+    Ok(pb::GetCollectionResponse { collection: Some(collection) })
+}
+
+/// Lists the collections that the caller may see.
+pub(crate) async fn list(
+    context: Context,
+    request: pb::ListCollectionsRequest,
+) -> Result<pb::ListCollectionsResponse, ApiError> {
+    let size = pages::size(request.page_size)?;
+    let after = pages::read_token(&request.page_token)?;
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let visible = |c: &&Arc<Collection>| {
+        !c.deleting && c.entry.name.as_bytes() > &after[..] && context.caller.may_see(&c.entry.name)
+    };
+    let mut shown = map.collections.values().filter(visible).map(|c| &c.entry);
+    let collections: Vec<_> = shown.by_ref().take(size).cloned().collect();
+    let next_page_token = match (shown.next(), collections.last()) {
+        (Some(_), Some(last)) => pages::write_token(last.name.as_bytes()),
+        _ => String::new(),
+    };
+    Ok(pb::ListCollectionsResponse { collections, next_page_token })
+}
+
+pub(crate) async fn update(
+    context: Context,
+    request: pb::UpdateCollectionRequest,
+) -> Result<pb::UpdateCollectionResponse, ApiError> {
+    validate::collection_name("collection", &request.collection)?;
+    validate::picture_url("picture_url", request.picture_url.as_deref().unwrap_or_default())?;
+    validate::expiry_attribute("expiry_attribute", request.expiry_attribute.as_deref().unwrap_or_default())?;
+    request.default_field.iter().try_for_each(|name| validate::collection_name("default_field", name))?;
+    let identity = identity(&context, &request, &request.request_id)?;
+    let pb::UpdateCollectionRequest {
+        collection: name,
+        expiry_attribute,
+        picture_url,
+        default_field,
+        keep_gps,
+        request_id: _,
+    } = request;
+    let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_field, keep_gps };
+    let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
+    Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })
+}
+
+pub(crate) async fn delete(
+    context: Context,
+    request: pb::DeleteCollectionRequest,
+) -> Result<pb::DeleteCollectionResponse, ApiError> {
+    let identity = identity(&context, &request, &request.request_id)?;
+    let name = request.collection;
+    validate::collection_name("collection", &name)?;
+    let cluster_id = context.cluster().map().await?.cluster_id.clone();
+    let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
+        name: name.clone(),
+        time: Some(SystemTime::now().into()),
+    });
+    let collection = match propose(&context, Some(&identity), mark).await? {
+        // For a retry, this is the collection of the first call.
+        Ok(Done { collection: entry, .. }) => Collection { entry, deleting: true, cluster_id, ..Collection::default() },
+        // An earlier call started the deletion and did not finish it.
+        Err(MetadataRefusal::CollectionDeleting) => {
+            let map = context.cluster().fresh_map(context.deadline).await?;
+            let started = map.collections.get(&name).filter(|collection| collection.deleting);
+            Collection::clone(started.ok_or_else(|| unknown_collection(&name))?)
+        }
+        Err(MetadataRefusal::HasAlias) => return Err(in_use(&context, &name).await),
+        Err(refusal) => return Err(refused(refusal, &name)),
+    };
+    drop_everywhere(&context, &collection).await?;
+    // Not for long: the cache drops the collection soon by itself, and until then the groups refuse requests.
+    refresh_map(&context.with_deadline(context.deadline.within(Duration::from_secs(1)))).await;
+    Ok(pb::DeleteCollectionResponse {})
+}
+
+/// The error for a collection that cannot be deleted because it has an alias.
+async fn in_use(context: &Context, name: &str) -> ApiError {
+    // Only the alias's name depends on it.
+    refresh_map(context).await;
+    let map = context.cluster().known_map();
+    let alias = map.and_then(|map| Some(map.aliases.iter().find(|(_, collection)| *collection == name)?.0.clone()));
+    let alias = alias.unwrap_or_default();
+    let text = format!(
+        "collection {name:?} has the alias {alias:?}: switch the alias to another collection, or delete it first"
+    );
+    ApiError::new(Reason::CollectionInUse, text).with("collection", name).with("alias", alias)
+}
+
+/// Drops the collection in all shard groups, then removes it from the metadata. A group that is added meanwhile may
+/// have received some of its images, and drops it too.
+async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(), ApiError> {
+    let (cluster, deadline) = (context.cluster(), context.deadline);
+    let mut told = BTreeSet::new();
+    loop {
+        let map = cluster.fresh_map(deadline).await?;
+        let new: Vec<GroupId> = map.groups.keys().copied().filter(|group| !told.contains(group)).collect();
+        try_join_all(new.iter().map(|&group| async move {
+            let request = node::DropCollectionRequest { header: Some(collection.header(group)) };
+            match call_leader(cluster, group, deadline, request).await {
+                // Dropped by an earlier call.
+                Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),
+                answer => answer.map(drop),
+            }
+        }))
+        .await?;
+        told.extend(new);
+        let (collection_uid, last_group_id) = (collection.entry.uid, told.last().copied().unwrap_or_default());
+        let remove = Command::RemoveCollection(node::RemoveCollection { collection_uid, last_group_id });
+        match propose(context, None, remove).await? {
+            Ok(_) | Err(MetadataRefusal::CollectionNotFound) => return Ok(()),
+            // A new round starts only when groups were added, and the deadline ends the loop.
+            Err(MetadataRefusal::StaleEpoch) => {}
+            Err(refusal) => return Err(refused(refusal, &collection.entry.name)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_have_codes() {
+        for (refusal, reason) in [
+            (MetadataRefusal::CollectionExists, Reason::CollectionExists),
+            (MetadataRefusal::CollectionNotFound, Reason::CollectionNotFound),
+            (MetadataRefusal::CollectionDeleting, Reason::CollectionDeleting),
+            (MetadataRefusal::TooManyCollections, Reason::TooManyCollections),
+            (MetadataRefusal::NoCluster, Reason::ClusterForming),
+            (MetadataRefusal::Unspecified, Reason::Internal),
+        ] {
+            assert_eq!(refused(refusal, "c").reason, reason);
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Collections, their fields and their aliases.
+
+pub(super) mod aliases;
+pub(super) mod define;
+pub(super) mod fields;
+pub(super) mod learn;
+pub(super) mod manage;
+pub(super) mod projections;

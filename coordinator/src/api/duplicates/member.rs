@@ -1,0 +1,70 @@
+//! Reads the images of groups of duplicates.
+
+use std::collections::{BTreeSet, HashMap};
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use omma_common::duplicates::state::{self, GROUP};
+use omma_common::error::ApiError;
+use omma_common::file_attributes::Attributes;
+use omma_common::filter::is_in;
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::DUPLICATES;
+use omma_common::schema::values;
+use omma_proto::attributes::string;
+use omma_proto::internal::v1::{DuplicateState, GroupImage};
+use omma_proto::v1::Decision;
+use prost::Message;
+
+use crate::reads::list;
+use crate::router::GroupReader;
+
+/// An image that is in a group.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Member {
+    pub(super) id: String,
+    pub(super) digest: Bytes,
+    pub(super) state: DuplicateState,
+    pub(super) file_attributes: Attributes,
+}
+
+impl Member {
+    pub(super) fn of(GroupImage { id, content_digest: digest, values, .. }: GroupImage) -> Self {
+        Self { id, digest, state: state::read(&values), file_attributes: values::own_and_file(&values).1 }
+    }
+
+    pub(super) fn group_id(&self) -> Option<&String> {
+        Some(&self.state.membership.as_ref()?.group_id)
+    }
+
+    /// The picture that it can stand in with: `None` if it is hidden, or in no group.
+    pub(super) fn shown_picture(&self) -> Option<i64> {
+        Some(self.state.membership.as_ref()?.picture).filter(|_| self.state.decision() != Decision::Hidden)
+    }
+
+    /// Whether it is marked as hidden, although no image of its `group` stands in for it. Searches then find it.
+    pub(super) fn is_orphan(&self, group: &[Self]) -> bool {
+        self.state.decision() == Decision::Hidden
+            && group.iter().all(|other| other.shown_picture() != Some(self.state.stand_in))
+    }
+}
+
+/// The images of these groups in the order of their ids, with what these further `fields` say.
+pub(super) async fn of_groups(
+    reader: GroupReader<'_>,
+    ids: &BTreeSet<String>,
+    fields: &[FieldId],
+) -> Result<HashMap<String, Vec<Member>>, ApiError> {
+    let mut groups = HashMap::<String, Vec<Member>>::new();
+    let take = |images: Vec<GroupImage>| {
+        reader.context.memory.reserve(images.iter().map(Message::encoded_len).sum())?;
+        for member in images.into_iter().map(Member::of) {
+            groups.entry(member.group_id().cloned().unwrap_or_default()).or_default().push(member);
+        }
+        Ok(ControlFlow::Continue(()))
+    };
+    if !ids.is_empty() {
+        list::scan(reader, is_in(GROUP, ids.iter().map(string)), [&[DUPLICATES], fields].concat(), take).await?;
+    }
+    Ok(groups)
+}

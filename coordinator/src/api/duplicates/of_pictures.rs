@@ -1,0 +1,112 @@
+//! Finds the copies of one picture, and those of a collection's images in another collection.
+
+use std::sync::Arc;
+
+use omma_common::error::ApiError;
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::internal::v1::{GroupImage, MatchPicturesRequest};
+use omma_proto::v1 as pb;
+
+use super::page_size;
+use crate::access::Scope;
+use crate::cluster_map::{ClusterMap, Collection};
+use crate::context::Context;
+use crate::reads::get;
+use crate::reads::list::{self, Page};
+use crate::router::moves::repeat_if_moved;
+use crate::router::{GroupReader, call_leader};
+use crate::scatter::freshness::Freshness;
+use crate::validate;
+
+pub(crate) async fn search_duplicates(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::SearchDuplicatesRequest>,
+) -> Result<pb::SearchDuplicatesResponse, ApiError> {
+    let (picture, id) = (request.picture.clone(), &request.image_id);
+    let wanted = match (picture.is_empty(), id.is_empty()) {
+        (false, true) => {
+            validate::picture("picture", &picture, &context.coordinator.limits)?;
+            validate::encodable("picture", collection.schema().added())?;
+            MatchPicturesRequest { picture, ..Default::default() }
+        }
+        (true, false) => {
+            validate::image_id("image_id", id)?;
+            let reader =
+                GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+            let image = get::image(reader, id, &compared_fields(collection.schema())).await?;
+            MatchPicturesRequest { images: vec![image], are_stored: true, ..Default::default() }
+        }
+        _ => return Err(ApiError::field("picture", "or image_id must be set, and only one of them")),
+    };
+    Ok(pb::SearchDuplicatesResponse {
+        duplicates: find(&context, &collection, wanted).await?.pop().unwrap_or_default().duplicates,
+    })
+}
+
+pub(crate) async fn compare_collections(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::CompareCollectionsRequest>,
+) -> Result<pb::CompareCollectionsResponse, ApiError> {
+    validate::collection_name("reference", &request.reference)?;
+    let scope = Scope::CollectionOrAlias(&request.reference);
+    context.authorise(&scope)?;
+    // Nothing repeats the call if the reference has changed.
+    context.cluster().fresh_map(context.deadline).await?;
+    let reference = context.collection(scope).await?;
+    let wanted = pb::ListImagesRequest {
+        collection: request.collection.clone(),
+        page_size: page_size(request.page_size, 32, 64)?,
+        page_token: request.page_token.clone(),
+        ..Default::default()
+    };
+    let Page { collection, images, next_page_token, .. } =
+        list::page(&context, collection, &wanted, compared_fields).await?;
+    let skipped_count = images.iter().filter(|image| !image.values.contains_key(&THUMBNAIL)).count() as u32;
+    let checked_count = images.len() as u32;
+    let images =
+        images.into_iter().map(|image| with_fields_of(reference.schema(), image, collection.schema())).collect();
+    let wanted =
+        MatchPicturesRequest { images, are_stored: reference.entry.uid == collection.entry.uid, ..Default::default() };
+    let mut images = find(&context, &reference, wanted).await?;
+    images.retain(|image| !image.duplicates.is_empty());
+    Ok(pb::CompareCollectionsResponse { images, next_page_token, checked_count, skipped_count })
+}
+
+/// The fields by which an image is compared with others.
+fn compared_fields(schema: Schema) -> Vec<FieldId> {
+    let vectors = schema.added().filter(|field| field.is_vector()).map(|field| field.id);
+    [THUMBNAIL, FILE].into_iter().chain(vectors).collect()
+}
+
+/// An image of the schema `own`, with its values under the ids that their vector spaces have in `other`.
+fn with_fields_of(other: Schema, mut image: GroupImage, own: Schema) -> GroupImage {
+    let values = std::mem::take(&mut image.values);
+    for wanted in other.all() {
+        let fits =
+            |field: &FieldView| field.is_vector() && wanted.is_vector() && field.vector_space == wanted.vector_space;
+        // Two supplied fields of one collection may have one vector space.
+        let fitting = own.named(&wanted.name).into_iter().chain(own.added()).find(fits).map(|field| field.id);
+        let from = fitting.or([THUMBNAIL, FILE].contains(&wanted.id).then_some(wanted.id));
+        image.values.extend(from.and_then(|from| Some((wanted.id, values.get(&from)?.clone()))));
+    }
+    image
+}
+
+/// Lets the leader of any shard group do the work.
+async fn find(
+    context: &Context,
+    collection: &Collection,
+    wanted: MatchPicturesRequest,
+) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
+    let send = |map: Arc<ClusterMap>| {
+        let group = map.group_of(&uuid::Uuid::new_v4().to_string());
+        let request =
+            MatchPicturesRequest { header: Some(collection.header(group)), client: context.client.0, ..wanted.clone() };
+        call_leader(context.cluster(), group, context.deadline, request)
+    };
+    Ok(repeat_if_moved(context, 0, send).await?.found)
+}

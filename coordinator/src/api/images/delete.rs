@@ -1,0 +1,68 @@
+//! Deletes images by id.
+
+use std::ops::ControlFlow::{Break, Continue};
+use std::sync::Arc;
+
+use futures::future::join_all;
+use omma_common::error::ApiError;
+use omma_common::ids::METADATA_GROUP;
+use omma_common::session::Session;
+use omma_proto::internal::v1 as node;
+use omma_proto::v1 as pb;
+
+use crate::access::may_have_taken_effect;
+use crate::api::call::request_id::WriteId;
+use crate::cluster_map::{ClusterMap, Collection};
+use crate::context::Context;
+use crate::router::moves::{Round, by_group, follow_moves};
+use crate::router::{call_leader, outcome_unknown, slots_moved};
+use crate::validate;
+
+pub(crate) async fn delete_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::DeleteImagesRequest>,
+) -> Result<pb::DeleteImagesResponse, ApiError> {
+    validate::image_ids(&request.ids)?;
+    let write = WriteId::new(&context, &request.collection, &request.request_id)?;
+    let mut pending = request.ids.clone();
+    pending.sort_unstable();
+    pending.dedup();
+    validate::etags(&request.if_match, &pending)?;
+    let (context, collection, request, write) = (&context, &collection, &request, &write);
+    let send = |map: Arc<ClusterMap>, pending| {
+        join_all(by_group(&map, pending, String::as_str).into_iter().map(|(group, ids)| async move {
+            let (header, request_id) = (Some(write.header(collection, group)), write.request_id.clone());
+            let if_match = ids.iter().filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone()))).collect();
+            let request = node::DeleteImagesRequest { header, ids: ids.clone(), request_id, if_match };
+            ((group, ids), call_leader(context.cluster(), group, context.deadline, request).await)
+        }))
+    };
+    let (mut deleted_count, mut session, mut maybe_applied) = (0, Session::default(), false);
+    let mut collection_uid = collection.entry.uid;
+    follow_moves(context, 0, pending, send, |Round { answers, epoch, again }| {
+        session.require(METADATA_GROUP, epoch);
+        // The refusal of one group says nothing about what others have deleted or may still delete.
+        let unknown = |error: &ApiError| may_have_taken_effect(error.reason);
+        maybe_applied |= answers.iter().any(|(_, answer)| answer.as_ref().err().is_none_or(unknown));
+        let mut pending = Vec::new();
+        for ((group, ids), answer) in answers {
+            match answer {
+                Ok(answer) => {
+                    deleted_count += answer.deleted_count;
+                    // A retry after a switch of the alias: the caller must go on where its first attempt deleted.
+                    if answer.collection_uid != collection.entry.uid {
+                        collection_uid = answer.collection_uid;
+                    }
+                    session.require(group, answer.applied_index);
+                }
+                Err(error) if again && slots_moved(&error) => pending.extend(ids),
+                Err(error) if maybe_applied && !unknown(&error) => return Break(Err(outcome_unknown(error))),
+                Err(error) => return Break(Err(error)),
+            }
+        }
+        if again { Continue(pending) } else { Break(Ok(())) }
+    })
+    .await?;
+    Ok(pb::DeleteImagesResponse { deleted_count, session_token: Some(session.to_token()), collection_uid })
+}

@@ -1,0 +1,76 @@
+//! Deletes images by filter: starts the job, and waits a moment, in which most such jobs end.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use omma_common::error::ApiError;
+use omma_common::filter::exists;
+use omma_common::retry::Backoff;
+use omma_proto::internal::v1::StartDeletion;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::v1::{self as pb, JobState};
+
+use crate::api::call::propose::propose;
+use crate::api::call::refusals::refused;
+use crate::api::call::request_id::identity;
+use crate::api::jobs;
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::reads::count::count;
+use crate::reads::{hidden, unknown_attributes};
+use crate::router::{GroupReader, outcome_unknown};
+use crate::scatter::freshness::Freshness;
+use crate::validate::filter;
+
+/// Longest wait for the job's end.
+const MAX_WAIT: Duration = Duration::from_secs(2);
+
+pub(crate) async fn delete_matching_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::DeleteMatchingImagesRequest>,
+) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
+    let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
+    let wanted = &filter::read("filter", request.filter.as_ref())?.ok_or_else(missing)?;
+    let identity = identity(&context, &*request, &request.request_id)?;
+    let freshness = Freshness::linearizable();
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    if !request.allow_unknown_attributes {
+        check_negated(reader, wanted).await?;
+    }
+    let (filter, time) = (hidden::resolve(reader, Some(wanted.clone())).await?, Some(SystemTime::now().into()));
+    let start = Command::StartDeletion(StartDeletion { collection_uid: collection.entry.uid, filter, time });
+    let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
+    // The job goes on, so no error may say that nothing has happened.
+    let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
+    let unmet = Some(wanted).filter(|_| job.state() == JobState::Done && job.done_count == 0);
+    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    Ok(pb::DeleteMatchingImagesResponse { job: Some(job), collection_uid: started.collection.uid, unknown_attributes })
+}
+
+async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
+    let until = context.deadline.within(MAX_WAIT.min(context.deadline.left() / 2));
+    let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(100));
+    loop {
+        let job = jobs::read(context, job_id).await?;
+        if job.state() != JobState::Running || !backoff.sleep(until).await {
+            return Ok(job);
+        }
+    }
+}
+
+/// Refuses a filter that holds because no image has an attribute: its name is probably misspelt.
+async fn check_negated(reader: GroupReader<'_>, wanted: &pb::Filter) -> Result<(), ApiError> {
+    let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
+    for attribute in &filter::attributes(wanted, true) {
+        if count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
+            continue;
+        }
+        let problem = format!(
+            "negates a condition on {attribute:?}, which no image has, so that it holds for all images: correct the \
+             name, or leave the condition out"
+        );
+        return Err(ApiError::field("filter", problem).with("attribute", attribute));
+    }
+    Ok(())
+}

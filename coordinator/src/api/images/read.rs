@@ -1,0 +1,96 @@
+//! Gets, lists and counts stored images.
+
+use std::sync::Arc;
+
+use omma_common::error::ApiError;
+use omma_common::schema::image::Parts;
+use omma_proto::v1 as pb;
+
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::reads::count::count;
+use crate::reads::list::{self, Page};
+use crate::reads::{get, unknown_attributes};
+use crate::router::GroupReader;
+use crate::validate::{self, filter};
+
+/// Most attributes whose values one call counts.
+const MAX_COUNTED: usize = 16;
+/// Values per attribute if the request does not say how many.
+const DEFAULT_VALUES: usize = 100;
+/// Most values per attribute.
+const MAX_VALUES: usize = 1000;
+
+pub(crate) async fn get_image(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::GetImageRequest>,
+) -> Result<pb::GetImageResponse, ApiError> {
+    validate::image_id("id", &request.id)?;
+    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let parts =
+        Parts { embeddings: request.include_embeddings, thumbnail: request.include_thumbnail, carry_over: false };
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let image = get::image(reader, &request.id, &parts.field_ids(collection.schema())).await?;
+    Ok(pb::GetImageResponse { image: Some(parts.image(&collection.entry, image)) })
+}
+
+pub(crate) async fn batch_get_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::BatchGetImagesRequest>,
+) -> Result<pb::BatchGetImagesResponse, ApiError> {
+    validate::image_ids(&request.ids)?;
+    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let parts = Parts {
+        embeddings: request.include_embeddings,
+        thumbnail: request.include_thumbnail,
+        carry_over: request.include_carry_over,
+    };
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let images = get::images(reader, &request.ids, &parts.field_ids(collection.schema())).await?;
+    Ok(pb::BatchGetImagesResponse {
+        images: images.into_iter().map(|image| parts.image(&collection.entry, image)).collect(),
+    })
+}
+
+pub(crate) async fn list_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::ListImagesRequest>,
+) -> Result<pb::ListImagesResponse, ApiError> {
+    let parts =
+        Parts { embeddings: request.include_embeddings, thumbnail: request.include_thumbnail, carry_over: false };
+    let Page { collection, images, next_page_token, unknown_attributes } =
+        list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
+    let images = images.into_iter().map(|image| parts.image(&collection.entry, image)).collect();
+    Ok(pb::ListImagesResponse { images, next_page_token, unknown_attributes })
+}
+
+pub(crate) async fn count_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::CountImagesRequest>,
+) -> Result<pb::CountImagesResponse, ApiError> {
+    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let filter = filter::read("filter", request.filter.as_ref())?;
+    let counted = request.attributes.len();
+    validate::at_most("attributes", ["has", "entries"], counted, "counted attributes", MAX_COUNTED)?;
+    let mut attributes = request.attributes.iter().enumerate();
+    attributes.try_for_each(|(i, name)| validate::attribute_name(&format!("attributes[{i}]"), name))?;
+    let most = match request.max_values as usize {
+        0 => DEFAULT_VALUES,
+        most if most <= MAX_VALUES => most,
+        most => {
+            let problem = format!("is {most}; 1 to {MAX_VALUES} are allowed");
+            return Err(ApiError::field("max_values", problem).with_limit("counted values", MAX_VALUES));
+        }
+    };
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
+    let counts = count(reader, filter.as_ref(), &request.attributes, most).await?;
+    let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
+    Ok(pb::CountImagesResponse {
+        unknown_attributes: unknown_attributes::find(reader, unmet.as_slice()).await,
+        ..counts
+    })
+}

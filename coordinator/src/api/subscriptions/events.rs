@@ -1,0 +1,174 @@
+//! Reads the events of a subscription from all shard groups: a page at a time, or as a stream of such pages.
+
+mod page;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
+use omma_proto::internal::v1::{EventCursor, ListGroupEventsRequest};
+use omma_proto::v1 as pb;
+use tonic::codegen::http::HeaderMap;
+use tonic::{Request, Response, Status};
+use tower::service_fn;
+
+use super::manage;
+use crate::access::{Role, Scope};
+use crate::api::Api;
+use crate::api::call::RpcResult;
+use crate::api::call::table::{NewRow, Serve, Table, grpc};
+use crate::api::call::unary::{self, Rpc, ScopeOf};
+use crate::cluster_map::{ClusterMap, Collection};
+use crate::context::Context;
+use crate::reads::pages;
+use crate::validate;
+
+/// How often a waiting reader asks the groups.
+const POLL: Duration = Duration::from_millis(200);
+const MAX_WAIT: Duration = Duration::from_secs(20);
+/// A stream sends a message at least so often, which keeps proxies from closing it.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+const SCOPE: ScopeOf<pb::ListEventsRequest> = |request| Scope::CollectionOrAlias(&request.collection);
+
+pub(crate) async fn list(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::ListEventsRequest>,
+) -> Result<pb::ListEventsResponse, ApiError> {
+    validate::collection_name("subscription", &request.subscription)?;
+    let given = page::read_cursor(&request.cursor)?;
+    let wait = request
+        .wait
+        .map_or(Some(Duration::ZERO), |wait| Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT));
+    let wait =
+        wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
+    let patience = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
+    let start = match given {
+        Some(cursor) => page::Start::After(cursor),
+        None if request.only_new => page::Start::Now,
+        None => page::Start::Oldest,
+    };
+    // This also brings the groups that have got writes since.
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let (mut found, mut next) = read(&context, &collection, &request, &map, start).await?;
+    while found.events.is_empty() && !found.missed && !patience.passed() {
+        let again = async {
+            tokio::time::sleep(POLL.min(patience.left())).await;
+            let map = context.cluster().map().await?;
+            read(&context, &collection, &request, &map, page::Start::After(next)).await
+        };
+        (found, next) = tokio::select! {
+            page = again => page?,
+            // A coordinator that stops should not have to wait for this call.
+            () = context.coordinator.shutdown.clone().begun() => break,
+        };
+    }
+    Ok(found)
+}
+
+/// One page, and the cursor after it.
+async fn read(
+    context: &Context,
+    collection: &Collection,
+    request: &pb::ListEventsRequest,
+    map: &ClusterMap,
+    start: page::Start,
+) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
+    let (count, after) = (pages::size(request.page_size)?, cursor(map, collection, &request.subscription, &start)?);
+    let ask = |group| ListGroupEventsRequest {
+        header: Some(collection.header(group)),
+        after: Some(after.clone()),
+        count: count as u32,
+        client: context.client.0,
+    };
+    let answers = manage::ask_all_groups(context, ask).await?;
+    answers.iter().try_for_each(|(_, answer)| context.reserve(answer))?;
+    Ok(page::merge(&start, after, answers, count))
+}
+
+/// The cursor from which the groups are read.
+fn cursor(map: &ClusterMap, collection: &Collection, name: &str, start: &page::Start) -> Result<EventCursor, ApiError> {
+    let entry = manage::find(map, collection, name)?;
+    match start {
+        page::Start::After(given)
+            if (given.collection_uid, given.subscription_id) == (entry.collection_uid, entry.id) =>
+        {
+            Ok(given.clone())
+        }
+        page::Start::After(_) => {
+            let problem = format!(
+                "is of another subscription than {name:?}, or of an earlier one with that name: begin without it"
+            );
+            Err(ApiError::bad_field(Reason::SubscriptionNotFound, "cursor", problem))
+        }
+        _ => Ok(EventCursor {
+            collection_uid: entry.collection_uid,
+            subscription_id: entry.id,
+            keys: Default::default(),
+        }),
+    }
+}
+
+/// Serves a stream. Its first page is like any other call.
+async fn follow(
+    api: Api,
+    rpc: Rpc,
+    request: Request<pb::FollowEventsRequest>,
+) -> RpcResult<BoxStream<'static, Result<pb::FollowEventsResponse, Status>>> {
+    let (context, headers) = (Context::new(&api.0, &request)?, request.metadata().clone().into_headers());
+    let request = request.map(|pb::FollowEventsRequest { collection, subscription, cursor, only_new }| {
+        pb::ListEventsRequest { collection, subscription, cursor, only_new, ..Default::default() }
+    });
+    let waiting = pb::ListEventsRequest { wait: HEARTBEAT.try_into().ok(), ..request.get_ref().clone() };
+    let handler = |context, message| unary::in_collection(context, message, SCOPE, list);
+    let first = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();
+    let later = stream::try_unfold(first.cursor.clone(), move |cursor| {
+        let page = next_page(context.for_step(), headers.clone(), pb::ListEventsRequest { cursor, ..waiting.clone() });
+        async move { page.await.map(|page| Some((page.clone(), page.cursor))) }
+    });
+    let message =
+        |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
+    Ok(Response::new(stream::iter([Ok(first)]).chain(later).map_ok(message).map_err(Status::from).boxed()))
+}
+
+/// A stream may last for days: longer than its caller's credentials, which are in the `headers`.
+async fn next_page(
+    mut context: Context,
+    headers: HeaderMap,
+    request: pb::ListEventsRequest,
+) -> Result<pb::ListEventsResponse, ApiError> {
+    if context.coordinator.shutdown.has_begun() {
+        return Err(ApiError::new(Reason::ShuttingDown, "this coordinator stops: call again with the last cursor"));
+    }
+    if context.coordinator.access.requires_credentials() {
+        context.caller = context.coordinator.access.caller(&headers)?;
+        context.caller.check_role(Role::Read)?;
+    }
+    context.deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));
+    unary::in_collection(context, request, SCOPE, list).await
+}
+
+/// Adds the stream of events, which checks its rights again and again.
+pub(crate) fn add_stream(
+    table: &mut Table,
+    role: Role,
+) -> NewRow<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
+    let serve: Box<Serve> = Box::new(|api, rpc, request| {
+        let mut grpc = grpc(&api);
+        let service =
+            service_fn(move |request| -> BoxFuture<'static, _> { Box::pin(follow(api.clone(), rpc, request)) });
+        Box::pin(async move { grpc.server_streaming(service, request).await })
+    });
+    table.add(
+        role,
+        serve,
+        #[cfg(any(test, fuzzing))]
+        crate::api::call::fuzzed::in_collection(list),
+    )
+}

@@ -1,0 +1,255 @@
+//! Creates, lists and deletes subscriptions. They are in the metadata; the shard groups compare each put with them.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use futures::future::try_join_all;
+use omma_common::error::{ApiError, Reason};
+use omma_common::filter::all_of;
+use omma_common::ids::GroupId;
+use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
+use omma_common::vector;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{self as node, Knn, MetadataRefusal, SubscriptionEntry};
+use omma_proto::v1 as pb;
+use omma_proto::v1::query::Target;
+use prost::Message;
+
+use crate::api::call::propose::{propose, refresh_map};
+use crate::api::call::refusals::refused;
+use crate::api::call::request_id::identity;
+use crate::cluster_map::{ClusterMap, Collection};
+use crate::context::Context;
+use crate::node_client::NodeRequest;
+use crate::router::moves::repeat_if_moved;
+use crate::router::{GroupReader, call_leader};
+use crate::scatter::freshness::Freshness;
+use crate::search::{self, Threshold};
+use crate::validate::{self, filter};
+
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+const RETENTION_SECONDS: RangeInclusive<i64> = 1..=90 * DAY_SECONDS;
+const USUAL_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
+/// The relevance of images that really match.
+const ALIKE: f32 = 0.5;
+/// Each put evaluates the filters of all subscriptions that it resembles.
+const MAX_FILTER_BYTES: usize = 4 << 10;
+/// A subscription has an embedding, a text, and its filter twice.
+const MAX_DEFINITION_BYTES: usize = 64 << 10;
+
+pub(crate) async fn create(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::CreateSubscriptionRequest>,
+) -> Result<pb::CreateSubscriptionResponse, ApiError> {
+    let identity = identity(&context, &*request, &request.request_id)?;
+    let entry = Box::pin(entry(&context, &collection, &request)).await?;
+    let mut created = entry.subscription.clone().unwrap_or_default();
+    let done = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
+    let first = done.map_err(|refusal| error(refusal, &collection, &request.subscription))?.first_command;
+    if let Some(Command::CreateSubscription(SubscriptionEntry { subscription: Some(first), .. })) = first {
+        // What the request says itself is not remembered.
+        created = pb::Subscription { text: created.text, image_id: created.image_id, filter: created.filter, ..first };
+    }
+    // It may be deleted already. A group that is added later begins with metadata that have it.
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    if let Ok(SubscriptionEntry { id, .. }) = find(&map, &collection, &request.subscription) {
+        announce(&context, &collection, *id).await?;
+    }
+    Ok(pb::CreateSubscriptionResponse { subscription: Some(created) })
+}
+
+/// Checks a request, and finds the embedding of its query.
+async fn entry(
+    context: &Context,
+    collection: &Collection,
+    request: &pb::CreateSubscriptionRequest,
+) -> Result<SubscriptionEntry, ApiError> {
+    validate::collection_name("subscription", &request.subscription)?;
+    let seconds = request
+        .retention
+        .map_or(USUAL_RETENTION_SECONDS, |kept| kept.seconds.saturating_add(i64::from(kept.nanos > 0)));
+    if !RETENTION_SECONDS.contains(&seconds) {
+        return Err(ApiError::field("retention", "must be from 1 second to 90 days"));
+    }
+    let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
+    validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
+    let (reader, query) = (GroupReader { context, collection, freshness: &Freshness::linearizable() }, query(request)?);
+    let plan = search::plan(reader, QUERY, &query).await.map_err(of_request)?;
+    let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
+    let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
+    let field = collection.schema().get(*field_id).ok_or_else(only_colours)?;
+    if field.follows_writes() {
+        let problem = format!("is {:?}, which is computed after an image is stored: name another one", field.name);
+        return Err(ApiError::field("field", problem));
+    }
+    if let Some(word) = plan.unknown_words.first() {
+        return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}")));
+    }
+    let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
+    let subscription = pb::Subscription {
+        name: request.subscription.clone(),
+        text: request.text.clone(),
+        image_id: request.image_id.clone(),
+        field: field.name.clone(),
+        min_score: threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0),
+        filter: request.filter.clone().filter(|_| plan.query.filter.is_some()),
+        retention: Some(prost_types::Duration { seconds, nanos: 0 }),
+        create_time: Some(SystemTime::now().into()),
+    };
+    Ok(SubscriptionEntry {
+        id: 0,
+        collection_uid: collection.entry.uid,
+        subscription: Some(subscription),
+        field_id: field.id,
+        embedding: embedding.clone(),
+        baseline: signal.baseline,
+        filter: plan.query.filter.iter().chain(plan.boost()).cloned().reduce(|a, b| all_of([a, b])),
+    })
+}
+
+/// The path of the [`query`] in errors.
+const QUERY: &str = "query";
+
+/// The search that a request stands for.
+fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError> {
+    let pb::CreateSubscriptionRequest {
+        picture,
+        text,
+        image_id,
+        embedding,
+        r#box,
+        field,
+        filter,
+        min_score,
+        min_relevance,
+        ..
+    } = request.clone();
+    let targets = [
+        (!picture.is_empty()).then_some(Target::Picture(picture)),
+        (!text.is_empty()).then_some(Target::Text(text)),
+        (!image_id.is_empty()).then_some(Target::ImageId(image_id)),
+        embedding.map(Target::Embedding),
+    ];
+    let mut targets = targets.into_iter().flatten();
+    let (target @ Some(_), None) = (targets.next(), targets.next()) else {
+        return Err(ApiError::field(
+            "picture",
+            "or else text, image_id or embedding must be given, but only one of them",
+        ));
+    };
+    let fields = Vec::from_iter((!field.is_empty()).then_some(pb::WeightedField { name: field, weight: None }));
+    let min_relevance = min_relevance.or(min_score.is_none().then_some(ALIKE));
+    Ok(pb::Query { target, r#box, fields, filter, min_score, min_relevance, ..Default::default() })
+}
+
+/// Lets an error of the [`query`] name the fields of the request.
+fn of_request(mut error: ApiError) -> ApiError {
+    if error.reason == Reason::NotCalibrated {
+        return ApiError::bad_field(
+            error.reason,
+            "min_score",
+            "must be given instead of a relevance: the field is not calibrated for such a query",
+        );
+    }
+    let own = |text: &str| {
+        text.replacen(&format!("{QUERY}.fields[0].name"), "field", 1).replacen(&format!("{QUERY}."), "", 1)
+    };
+    error.fields.iter_mut().for_each(|(field, _)| *field = own(field));
+    ApiError { message: own(&error.message), ..error }
+}
+
+pub(crate) async fn list(
+    context: Context,
+    collection: Arc<Collection>,
+    _: Arc<pb::ListSubscriptionsRequest>,
+) -> Result<pb::ListSubscriptionsResponse, ApiError> {
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let subscriptions =
+        map.subscriptions(collection.entry.uid).filter_map(|entry| entry.subscription.clone()).collect();
+    Ok(pb::ListSubscriptionsResponse { subscriptions })
+}
+
+pub(crate) async fn delete(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::DeleteSubscriptionRequest>,
+) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
+    let identity = identity(&context, &*request, &request.request_id)?;
+    validate::collection_name("subscription", &request.subscription)?;
+    let delete = node::DeleteSubscription { collection_uid: collection.entry.uid, name: request.subscription.clone() };
+    let done = propose(&context, Some(&identity), Command::DeleteSubscription(delete)).await?;
+    done.map_err(|refusal| error(refusal, &collection, &request.subscription))?;
+    refresh_map(&context).await;
+    Ok(pb::DeleteSubscriptionResponse {})
+}
+
+pub(crate) fn find<'a>(
+    map: &'a ClusterMap,
+    collection: &Collection,
+    name: &str,
+) -> Result<&'a SubscriptionEntry, ApiError> {
+    let has_name = |entry: &&SubscriptionEntry| entry.subscription.as_ref().is_some_and(|own| own.name == name);
+    let found = map.subscriptions(collection.entry.uid).find(has_name);
+    found.ok_or_else(|| error(MetadataRefusal::SubscriptionNotFound, collection, name))
+}
+
+/// The error for a client who named a subscription.
+pub(crate) fn error(refusal: MetadataRefusal, collection: &Collection, name: &str) -> ApiError {
+    let collection = &collection.entry.name;
+    let (reason, problem) = match refusal {
+        MetadataRefusal::SubscriptionNotFound => {
+            (Reason::SubscriptionNotFound, format!("has no subscription {name:?}"))
+        }
+        MetadataRefusal::SubscriptionExists => {
+            (Reason::SubscriptionExists, format!("has a subscription {name:?} already"))
+        }
+        MetadataRefusal::TooManySubscriptions => {
+            let mib = MAX_SUBSCRIPTION_BYTES >> 20;
+            let limits =
+                format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together, and the cluster {} MiB", 2 * mib);
+            let text =
+                format!("collection {collection:?} has no room for a subscription, so delete one first: {limits}");
+            return ApiError::new(Reason::TooManySubscriptions, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
+        }
+        other => return refused(other, collection),
+    };
+    ApiError::new(reason, format!("collection {collection:?} {problem}")).with("subscription", name)
+}
+
+/// Sends a request to the leader of each group, even of those without slots: they may still have events.
+pub(crate) async fn ask_all_groups<R: NodeRequest>(
+    context: &Context,
+    request: impl Fn(GroupId) -> R,
+) -> Result<Vec<(GroupId, R::Response)>, ApiError> {
+    let ask = |group: GroupId| {
+        let answer = call_leader(context.cluster(), group, context.deadline, request(group));
+        async move { Ok((group, answer.await?)) }
+    };
+    repeat_if_moved(context, 0, |map: Arc<ClusterMap>| {
+        try_join_all(map.groups.keys().copied().map(ask).collect::<Vec<_>>())
+    })
+    .await
+}
+
+/// Tells all groups of the subscriptions up to this id. From then on they compare each put with them.
+pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
+    let request = |group| node::AnnounceSubscriptionRequest { header: Some(collection.header(group)), subscription_id };
+    ask_all_groups(context, request).await.map(drop)
+}
+
+/// Checks the definition of a subscription from a backup of `collection`.
+pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -> Result<SubscriptionEntry, ApiError> {
+    validate::bytes_at_most(path, definition.len(), "subscription bytes", MAX_DEFINITION_BYTES)?;
+    let unreadable = || ApiError::field(path, "is not that of a subscription of this collection");
+    let entry = SubscriptionEntry::decode(definition).map_err(|_| unreadable())?;
+    let own = entry.subscription.as_ref().ok_or_else(unreadable)?;
+    validate::collection_name(path, &own.name)?;
+    let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| unreadable())?;
+    validate::embedding(path, &mut embedding, collection.vector(path, &own.field)?)?;
+    let is_valid = RETENTION_SECONDS.contains(&own.retention.unwrap_or_default().seconds)
+        && [own.min_score, entry.baseline].iter().all(|score| score.is_finite())
+        && filter::read(path, entry.filter.as_ref())? == entry.filter;
+    if is_valid { Ok(entry) } else { Err(unreadable()) }
+}

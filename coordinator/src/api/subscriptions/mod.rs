@@ -1,0 +1,4 @@
+//! Subscriptions and their events.
+
+pub(super) mod events;
+pub(super) mod manage;

@@ -1,0 +1,64 @@
+//! Calls that any shard node can answer, such as the encoding of a query.
+
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt, TryFutureExt};
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::METADATA_GROUP;
+use omma_common::retry::Backoff;
+
+use crate::context::Context;
+use crate::error::RetryAction;
+use crate::node_client::NodeRequest;
+use crate::scatter::retry_budget::MAX_RETRY_TIME;
+
+/// After this time without an answer, another node is asked as well: the first may be frozen.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Sends `request` to the least busy node, and to another one if that fails or is silent, or if `check` refuses its answer,
+/// which it gets with the node's address. `task` is what the node does, for a message.
+pub(crate) async fn ask<R: NodeRequest, T>(
+    context: &Context,
+    task: &str,
+    request: R,
+    check: impl Fn(&str, R::Response) -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    let cluster = context.cluster();
+    let nodes = cluster.by_preference(&*cluster.map().await?, METADATA_GROUP);
+    let mut last = ApiError::new(Reason::NodeUnreachable, format!("no shard node is known that could {task}"));
+    let (mut untried, mut tries) = (nodes.iter(), FuturesUnordered::new());
+    let (mut backoff, mut until) = (Backoff::in_cluster(), None);
+    loop {
+        // At the end of a connection's lifetime, all calls fail until its client has noticed that.
+        if untried.len() == 0 && tries.is_empty() && last.reason == Reason::NodeUnreachable {
+            let until = *until.get_or_insert_with(|| context.deadline.within(MAX_RETRY_TIME));
+            if backoff.sleep(until).await {
+                untried = nodes.iter();
+            }
+        }
+        match untried.next() {
+            Some(node) => tries.push(node.call(context.deadline, request.clone()).map_ok(move |answer| (node, answer))),
+            None if tries.is_empty() => return Err(last),
+            None => {}
+        }
+        let answer = match untried.len() {
+            // Each try ends by the deadline.
+            0 => tries.next().await,
+            // The node may be frozen: another one is called in parallel.
+            _ => tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await.unwrap_or_default(),
+        };
+        match answer.map(|answer| answer.map(|(node, answer)| check(&node.address, answer))) {
+            Some(Ok(Ok(checked))) => return Ok(checked),
+            Some(Ok(Err(refused))) => last = refused,
+            Some(Err(e)) if e.next == RetryAction::Stop && !concerns_the_node(e.error.reason) => return Err(e.error),
+            Some(Err(e)) => last = e.error,
+            None => {}
+        }
+    }
+}
+
+/// Whether the error concerns the node, and not the request.
+fn concerns_the_node(reason: Reason) -> bool {
+    matches!(reason, Reason::Overloaded | Reason::NoEncoder | Reason::VectorSpaceMismatch | Reason::Internal)
+}

@@ -1,0 +1,85 @@
+//! Counts images, and the values of their attributes.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use omma_common::attribute_keys::{tie_break, value_key};
+use omma_common::error::ApiError;
+use omma_proto::internal::v1 as node;
+use omma_proto::v1 as pb;
+use omma_proto::v1::attribute_value::Kind;
+
+use super::hidden;
+use crate::router::GroupReader;
+
+/// Counts the images that satisfy a filter, and how many of them have each value of some attributes.
+pub(crate) async fn count(
+    reader: GroupReader<'_>,
+    filter: Option<&pb::Filter>,
+    attributes: &[String],
+    max_values: usize,
+) -> Result<pb::CountImagesResponse, ApiError> {
+    let filter = hidden::resolve(reader, filter.cloned()).await?;
+    let request = node::CountGroupRequest { filter, attributes: attributes.to_vec(), ..Default::default() };
+    let counts = reader.all(&request, false);
+    let counts = counts.await?.into_iter().map(|(_, counts)| counts).collect::<Result<Vec<_>, _>>()?;
+    let of = |(i, name): (usize, &String)| {
+        let parts = counts.iter().filter_map(|count| count.attributes.get(i));
+        merge_values(name, parts, max_values)
+    };
+    Ok(pb::CountImagesResponse {
+        image_count: counts.iter().map(|count| count.image_count).sum(),
+        attributes: attributes.iter().enumerate().map(of).collect(),
+        unknown_attributes: Vec::new(),
+    })
+}
+
+fn merge_values<'a>(
+    name: &str,
+    parts: impl Iterator<Item = &'a pb::AttributeCounts>,
+    most: usize,
+) -> pb::AttributeCounts {
+    let (mut counts, mut truncated) = (BTreeMap::<Vec<u8>, pb::ValueCount>::new(), false);
+    for part in parts {
+        truncated |= part.truncated;
+        for value in &part.values {
+            let name = value.value.as_ref().map(value_key).unwrap_or_default();
+            let sum = counts.entry(name).or_insert_with(|| pb::ValueCount { image_count: 0, ..value.clone() });
+            sum.image_count += value.image_count;
+            // 5 and 5.0 are one value. Which of them a group reports first must not matter.
+            if matches!(value.value, Some(pb::AttributeValue { kind: Some(Kind::IntegerValue(_)) })) {
+                sum.value.clone_from(&value.value);
+            }
+        }
+    }
+    let mut values: Vec<_> = counts.into_values().collect();
+    truncated |= values.len() > most;
+    values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(tie_break)));
+    values.truncate(most);
+    values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(value_key)));
+    pb::AttributeCounts { attribute: name.to_owned(), values, truncated }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_of_groups_are_added() {
+        let value = |n| Some(pb::AttributeValue { kind: Some(pb::attribute_value::Kind::IntegerValue(n)) });
+        let part = |counts: &[(i64, u64)]| pb::AttributeCounts {
+            values: counts.iter().map(|(n, c)| pb::ValueCount { value: value(*n), image_count: *c }).collect(),
+            ..Default::default()
+        };
+        let parts = [part(&[(1, 5), (2, 4)]), part(&[(2, 3), (3, 1)])];
+        let merged = merge_values("a", parts.iter(), 2);
+        let counts: Vec<_> = merged.values.iter().map(|v| v.image_count).collect();
+        assert_eq!((merged.attribute.as_str(), counts, merged.truncated), ("a", vec![7, 5], true));
+        let two = Some(pb::AttributeValue { kind: Some(pb::attribute_value::Kind::FloatValue(2.0)) });
+        let float =
+            pb::AttributeCounts { values: vec![pb::ValueCount { value: two, image_count: 1 }], ..Default::default() };
+        let merged = merge_values("a", [float, part(&[(2, 3)])].iter(), 2);
+        assert_eq!(merged.values.iter().map(|v| v.image_count).collect::<Vec<_>>(), [4], "2 is 2.0");
+        assert_eq!(merged.values[0].value, value(2));
+    }
+}

@@ -1,0 +1,178 @@
+//! Lists images by filter.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use omma_common::error::ApiError;
+use omma_common::ids::FieldId;
+use omma_common::schema::Schema;
+use omma_proto::internal::v1::{self as node, GroupImage};
+use omma_proto::v1::{self as pb, Filter};
+use prost::Message;
+
+use super::{hidden, pages, unknown_attributes};
+use crate::access::Scope;
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::router::GroupReader;
+use crate::validate::{self, filter};
+
+/// A page ends once its images have this many bytes.
+const PAGE_BYTES: usize = 8 << 20;
+
+/// A page of images.
+pub(crate) struct Page {
+    /// That of the first page.
+    pub(crate) collection: Arc<Collection>,
+    pub(crate) images: Vec<GroupImage>,
+    pub(crate) next_page_token: String,
+    pub(crate) unknown_attributes: Vec<String>,
+}
+
+/// Checks a request, and reads its page. The images have the values of the `fields` of the page's collection.
+pub(crate) async fn page(
+    context: &Context,
+    collection: Arc<Collection>,
+    request: &pb::ListImagesRequest,
+    fields: impl Fn(Schema) -> Vec<FieldId>,
+) -> Result<Page, ApiError> {
+    let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+    let filter = filter::read("filter", request.filter.as_ref())?;
+    if !request.id_prefix.is_empty() {
+        validate::image_id("id_prefix", &request.id_prefix)?;
+    }
+    match &request.order {
+        Some(order) if order.by_create_time && !order.attribute.is_empty() => {
+            return Err(ApiError::field("order.attribute", "cannot be combined with by_create_time"));
+        }
+        Some(order) if !order.by_create_time => validate::attribute_name("order.attribute", &order.attribute)?,
+        _ => {}
+    }
+    let (token, list) = (pages::read_token(&request.page_token)?, hash_of_list(request));
+    // A token is the hash, the collection's uid, and the last sort key.
+    let (collection, after) = match token.strip_prefix(&list).and_then(<[u8]>::split_first_chunk) {
+        None if token.is_empty() => (collection, Bytes::new()),
+        None => {
+            let problem = "is not from an earlier page with the same collection, filter, prefix and order";
+            return Err(ApiError::field("page_token", problem));
+        }
+        Some((uid, after)) => {
+            let first = context.collection(Scope::Pinned(&request.collection, u64::from_be_bytes(*uid))).await?;
+            (first, Bytes::copy_from_slice(after))
+        }
+    };
+    let (count, reader) =
+        (pages::size(request.page_size)?, GroupReader { context, collection: &collection, freshness: &freshness });
+    let request = node::ListGroupRequest {
+        filter: hidden::resolve(reader, filter).await?,
+        id_prefix: request.id_prefix.clone(),
+        order: request.order.clone(),
+        count: count as u32,
+        after,
+        field_ids: fields(collection.schema()),
+        ..Default::default()
+    };
+    let (images, next) = read(reader, &request).await?;
+    let uid = collection.entry.uid.to_be_bytes();
+    let next_page_token = next.map(|next| pages::write_token(&[&list, &uid[..], &next].concat())).unwrap_or_default();
+    let unmet = request.filter.as_ref().filter(|_| images.is_empty() && next_page_token.is_empty());
+    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    Ok(Page { collection, images, next_page_token, unknown_attributes })
+}
+
+/// Gives `take` the images that satisfy a filter, page by page in the order of their ids, for as long as it continues.
+pub(crate) async fn scan(
+    reader: GroupReader<'_>,
+    filter: Filter,
+    field_ids: Vec<FieldId>,
+    mut take: impl FnMut(Vec<GroupImage>) -> Result<ControlFlow<()>, ApiError>,
+) -> Result<(), ApiError> {
+    let count = pages::size(i32::MAX)? as u32;
+    let mut request = node::ListGroupRequest { filter: Some(filter), count, field_ids, ..Default::default() };
+    loop {
+        let (images, next) = read(GroupReader { context: &reader.context.for_step(), ..reader }, &request).await?;
+        match (take(images)?, next) {
+            (ControlFlow::Continue(()), Some(after)) => request.after = after,
+            _ => return Ok(()),
+        }
+    }
+}
+
+/// A page, and the sort key after which the next one begins.
+async fn read(
+    reader: GroupReader<'_>,
+    request: &node::ListGroupRequest,
+) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
+    let pages = reader.all(request, false).await?.into_iter().map(|(_, page)| page).collect::<Result<_, _>>()?;
+    Ok(merge_pages(pages, request.count as usize))
+}
+
+/// A short hash of the collection's name, filter, prefix and order: a page token is valid only for the same list.
+fn hash_of_list(request: &pb::ListImagesRequest) -> [u8; 4] {
+    let pb::ListImagesRequest { collection, filter, id_prefix, order, .. } = request.clone();
+    let list = pb::ListImagesRequest { collection, filter, id_prefix, order, ..Default::default() };
+    let mut short = [0; 4];
+    short.copy_from_slice(&blake3::hash(&list.encode_to_vec()).as_bytes()[..4]);
+    short
+}
+
+/// Merges the pages of all groups. The result ends where the first incomplete page of a group ends: after that place,
+/// the group may have images that it has not returned yet.
+fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupImage>, Option<Bytes>) {
+    let ends = pages.iter().filter(|page| page.more).filter_map(|page| page.images.last());
+    let end = ends.map(|image| image.sort_key.clone()).min();
+    let mut all: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
+    all.sort_unstable_by(|a, b| a.sort_key.cmp(&b.sort_key));
+    let (mut images, mut last, mut bytes) = (Vec::new(), Bytes::new(), 0);
+    for listed in all {
+        if images.len() == count || bytes > PAGE_BYTES || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
+            return (images, Some(last));
+        }
+        let image = listed.image.unwrap_or_default();
+        bytes += image.encoded_len();
+        last = listed.sort_key;
+        images.push(image);
+    }
+    (images, end.map(|_| last))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn pages_of_groups_make_one_list(
+            groups in prop::collection::vec(prop::collection::btree_set(0u16..500, 0..60), 1..5),
+            count in 1usize..20, short in 1usize..20,
+        ) {
+            // Each image is in one group only.
+            let group_of = |id: u16| usize::from(id) % groups.len();
+            let of = |g: usize| groups[g].iter().copied().filter(move |id| group_of(*id) == g);
+            let mut all: Vec<u16> = (0..groups.len()).flat_map(of).collect();
+            all.sort_unstable();
+            let (mut after, mut listed) = (Bytes::new(), Vec::new());
+            loop {
+                let pages = (0..groups.len()).map(|g| {
+                    let behind: Vec<_> = of(g).filter(|id| id.to_be_bytes().as_slice() > &after[..]).collect();
+                    let taken = behind.len().min(count).min(short);
+                    let images = behind[..taken].iter().map(|id| node::ListedImage {
+                        image: Some(GroupImage { id: id.to_string(), ..Default::default() }),
+                        sort_key: id.to_be_bytes().to_vec().into(),
+                    });
+                    node::ListGroupResponse { images: images.collect(), more: taken < behind.len() }
+                });
+                let (images, next) = merge_pages(pages.collect(), count);
+                prop_assert!(images.len() <= count);
+                listed.extend(images.into_iter().map(|image| image.id.parse::<u16>().unwrap()));
+                let Some(next) = next else { break };
+                prop_assert!(next > after, "a page without progress");
+                after = next;
+            }
+            prop_assert_eq!(listed, all);
+        }
+    }
+}

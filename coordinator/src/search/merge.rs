@@ -1,0 +1,87 @@
+//! The best hits of one query over all groups. Pure.
+//!
+//! If a query collapses its hits, the groups may send many that are refused here, and so too few others. A group's answer says
+//! nothing about images behind its last hit. So hits are only taken up to there, and the groups are asked again, without the
+//! values that are full. Each round adds at least one hit. All other queries need one round.
+
+use omma_common::filter::{all_of, is_in, not};
+use omma_common::plan::{self, Collapser, by_rank};
+use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
+use omma_proto::v1::AttributeValue;
+
+use super::plan::Ranking;
+
+/// The hits of a query, as far as they are certain.
+pub(super) struct Merge {
+    /// It excludes the hits that are known.
+    query: GroupQuery,
+    ranking: Ranking,
+    collapser: Collapser,
+    /// The values that have all their hits.
+    full: Vec<AttributeValue>,
+    is_complete: bool,
+}
+
+impl Merge {
+    pub(super) fn new(query: GroupQuery) -> Self {
+        let collapser =
+            Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize));
+        Self { query, ranking: Ranking::default(), collapser, full: Vec::new(), is_complete: false }
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
+    /// What to ask each group next.
+    pub(super) fn next_query(&self) -> GroupQuery {
+        let mut query = self.query.clone();
+        if let Some(collapse) = self.query.collapse.as_ref().filter(|_| !self.full.is_empty()) {
+            query.filter =
+                Some(all_of(query.filter.into_iter().chain([not(is_in(&collapse.attribute, self.full.clone()))])));
+        }
+        query
+    }
+
+    /// Takes the answer of each group to [`Merge::next_query`].
+    pub(super) fn add(&mut self, groups: Vec<GroupHits>) {
+        let (limit, known) = (self.query.limit as usize, self.ranking.hits.len());
+        let cut_off = groups.iter().filter(|group| self.query.collapse.is_some() && group.hits.len() >= limit);
+        let end = cut_off.filter_map(|group| group.hits.last()).min_by(|a, b| by_rank(a, b)).cloned();
+        let (mut found, reserves) = (Vec::new(), &mut self.ranking.reserves);
+        for GroupHits { hits, own_hits } in groups {
+            found.extend(hits);
+            reserves.extend(own_hits);
+        }
+        if self.query.collapse.is_none() {
+            // What is no hit here may still be among a retriever's own best.
+            let has_own_hits = self.query.retrievers.iter().any(|retriever| retriever.own_hits > 0);
+            self.ranking.hits = plan::merge(found, if has_own_hits { usize::MAX } else { limit });
+            reserves.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));
+        } else {
+            found.retain(|hit| end.as_ref().is_none_or(|end| by_rank(hit, end).is_le()));
+            plan::merge(found, usize::MAX).into_iter().for_each(|hit| self.offer(hit));
+        }
+        self.is_complete = end.is_none() || [limit, known].contains(&self.ranking.hits.len());
+    }
+
+    /// Keeps the next best hit, if there is room for it.
+    fn offer(&mut self, hit: GroupHit) {
+        let value = hit.collapsed_by.as_ref();
+        if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(value) {
+            self.full.extend(self.collapser.full_among(value));
+            // Even a hit with a full value must be named: it may have another value by the next round.
+            self.query.excluded_ids.push(hit.id.clone());
+            self.ranking.hits.push(hit);
+        }
+    }
+
+    pub(super) fn into_ranking(mut self) -> Ranking {
+        // A later round may have found an image that was stored after an earlier one.
+        self.ranking.hits.sort_by(by_rank);
+        self.ranking
+    }
+}
+
+#[cfg(test)]
+mod tests;

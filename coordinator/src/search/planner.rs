@@ -1,0 +1,91 @@
+//! Turns a query into its plan.
+
+use futures::future::join_all;
+use omma_common::duplicates;
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::FieldView;
+use omma_proto::internal::v1::{Collapse, GroupQuery};
+use omma_proto::v1 as pb;
+use omma_proto::v1::term::Target;
+
+use super::choose::choose;
+use super::encode::{Encoded, TermEncoder};
+use super::plan::Stage;
+use super::stages::{Diversify, Verify};
+use super::{Plan, Threshold, retrievers};
+use crate::router::GroupReader;
+use crate::validate::{self, QueryTerm, filter};
+
+/// Checks a query and encodes its terms. `path` is its place in the request.
+pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
+    let (limits, at) = (&reader.context.coordinator.limits, |name: &str| format!("{path}.{name}"));
+    let filter = filter::read(&at("filter"), query.filter.as_ref())?;
+    let k = validate::k(&at("k"), query.k, limits)?;
+    let min_score = validate::min_score(&at("min_score"), query.min_score)?;
+    let min_relevance = validate::min_relevance(&at("min_relevance"), query.min_relevance)?;
+    let accuracy = validate::accuracy(&at("accuracy"), query.accuracy)?;
+    let diversity = validate::diversity(&at("diversity"), query.diversity)?;
+    let collapse =
+        match (query.collapse_duplicates, validate::group_by(&at("group_by"), query.group_by.clone(), limits)?) {
+            (true, Some(_)) => {
+                return Err(ApiError::field(at("collapse_duplicates"), "cannot be combined with group_by"));
+            }
+            (true, None) => Some(one_of_each_group()),
+            (false, by) => by.map(|pb::GroupBy { attribute, max_hits }| Collapse { attribute, max_hits }),
+        };
+    let terms = validate::terms(path, query, limits)?;
+    // Words find no more with regions, and their calibration is that of whole pictures.
+    let with_regions =
+        !query.without_regions && terms.iter().any(|term| term.weight > 0.0 && !matches!(term.target, Target::Text(_)));
+    let takes_words = |field: FieldView| reader.context.cluster().traits(field).is_none_or(|traits| traits.takes_words);
+    let fields = choose(path, reader.collection, &query.fields, &terms, takes_words)?;
+    let encoded = encode(reader, path, &fields, &terms, with_regions).await?;
+
+    let mut plan = retrievers::of(&encoded, with_regions);
+    let own_image = |term: &QueryTerm| if let Target::ImageId(id) = &term.target { Some(id.clone()) } else { None };
+    plan.query = GroupQuery {
+        filter,
+        collapse,
+        accuracy,
+        excluded_ids: terms.iter().filter_map(own_image).collect(),
+        ..plan.query
+    };
+    let verify = Verify::new(&mut plan.query, &encoded, with_regions, terms.iter().any(|term| term.crop.is_some()));
+    let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
+        ApiError::bad_field(
+            Reason::NotCalibrated,
+            at("min_relevance"),
+            "cannot be used: the model is not calibrated for such a query",
+        )
+    })?;
+    let diversify = Diversify::new(encoded[0].field, k, diversity);
+    let stages = [verify.map(boxed), Some(boxed(threshold)), diversify.map(boxed)];
+    Ok(Plan { k, stages: stages.into_iter().flatten().collect(), include_hidden: query.include_hidden, ..plan })
+}
+
+/// See `Query.collapse_duplicates`.
+pub(super) fn one_of_each_group() -> Collapse {
+    Collapse { attribute: duplicates::state::GROUP.to_owned(), max_hits: 1 }
+}
+
+pub(super) fn boxed(stage: impl Stage + 'static) -> Box<dyn Stage> {
+    Box::new(stage)
+}
+
+/// The query for each of the `fields` that can make something of it; at least one.
+async fn encode<'a>(
+    reader: GroupReader<'a>,
+    path: &str,
+    fields: &[(FieldView<'a>, f32)],
+    terms: &[QueryTerm],
+    with_regions: bool,
+) -> Result<Vec<Encoded<'a>>, ApiError> {
+    let encoders =
+        Vec::from_iter(fields.iter().map(|&(field, weight)| TermEncoder { reader, field, weight, with_regions }));
+    let mut encoded = join_all(Vec::from_iter(encoders.iter().map(|encoder| encoder.encode(path, terms)))).await;
+    // A model that knows none of the words is left out, like one that takes no words.
+    if encoded.iter().any(Result::is_ok) {
+        encoded.retain(|one| !one.as_ref().is_err_and(|error| error.reason == Reason::InvalidArgument));
+    }
+    encoded.into_iter().collect()
+}

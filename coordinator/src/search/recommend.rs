@@ -1,0 +1,180 @@
+//! Recommends images: clusters the likes into interests, searches for each of them, and lets them take turns.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::MAX_IDS;
+use omma_common::plan;
+use omma_common::schema::FieldView;
+use omma_common::vector::{normalise, to_bytes};
+use omma_learn::{Interest, nearest};
+use omma_proto::internal::v1::{Calibration, GroupQuery, ScoreScale};
+use omma_proto::v1 as pb;
+
+use super::planner::boxed;
+use super::stages::{Diversify, HubsLast};
+use super::terms::{self, Term};
+use super::{Options, Plan, execute};
+use crate::context::compute;
+use crate::reads::get;
+use crate::router::GroupReader;
+use crate::search::planner::one_of_each_group;
+use crate::validate::{self, filter};
+
+/// Most interests, each of which is a search.
+const MAX_INTERESTS: usize = 16;
+/// The weight of an interest's dislikes, if that of its likes is 1.
+const DISLIKE_WEIGHT: f32 = 0.5;
+/// Images, and the embedding of each.
+#[derive(Default)]
+struct Embedded {
+    ids: Vec<String>,
+    embeddings: Vec<Vec<f32>>,
+}
+
+pub(crate) async fn recommend(
+    reader: GroupReader<'_>,
+    request: &pb::RecommendRequest,
+) -> Result<pb::RecommendResponse, ApiError> {
+    let options =
+        Options { begun: Instant::now(), allow_partial: false, include_attributes: request.include_attributes };
+    check_history(request)?;
+    let name = if request.field.is_empty() { &reader.collection.entry.default_field } else { &request.field };
+    validate::collection_name("field", name)?;
+    let field = reader.collection.vector("field", name)?;
+    let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
+    let (filter, diversity) =
+        (filter::read("filter", request.filter.as_ref())?, validate::diversity("diversity", request.diversity)?);
+
+    let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
+    let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
+    let clustered = Arc::clone(&likes);
+    let (interests, aims) = compute(move || interests(&clustered, &dislikes, k, calibration)).await?;
+    let plan = |(embedding, scale): Aim| {
+        let query = GroupQuery {
+            filter: filter.clone(),
+            collapse: request.collapse_duplicates.then(one_of_each_group),
+            excluded_ids: request.likes.iter().chain(&request.dislikes).cloned().collect(),
+            ..plan::single(plan::knn(field.id, to_bytes(&embedding)), 0)
+        };
+        // Interests may share hits, so each brings more than its share.
+        let (k, stage) = match Diversify::new(field, k, diversity) {
+            Some(stage) => (k, boxed(stage)),
+            None => (k.max(HubsLast::NEIGHBOURHOOD), boxed(HubsLast { field: field.name.clone() })),
+        };
+        Plan { query, k, scale, stages: vec![stage], ..Plan::default() }
+    };
+    let plans = Vec::from_iter(aims.into_iter().map(plan));
+    let mut found = Box::pin(execute(reader, &plans, options)).await?;
+    let hits = take_turns(&interests, found.iter_mut().map(|answer| std::mem::take(&mut answer.hits)).collect(), k);
+    let hits = Box::pin(explained(reader, field, &likes, hits)).await?;
+    let pb::SearchResponse { missing_counts, unknown_attributes, .. } = found.pop().unwrap_or_default();
+    Ok(pb::RecommendResponse { hits, unknown_ids, field: field.name.clone(), missing_counts, unknown_attributes })
+}
+
+fn check_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
+    validate::count("likes", request.likes.len(), "ids", MAX_IDS)?;
+    validate::at_most(
+        "dislikes",
+        ["and likes have", "entries"],
+        request.likes.len() + request.dislikes.len(),
+        "ids",
+        MAX_IDS,
+    )?;
+    for (field, ids) in [("likes", &request.likes), ("dislikes", &request.dislikes)] {
+        ids.iter().enumerate().try_for_each(|(i, id)| validate::image_id(&format!("{field}[{i}]"), id))?;
+    }
+    let liked: HashSet<&String> = request.likes.iter().collect();
+    match request.dislikes.iter().position(|id| liked.contains(id)) {
+        Some(i) => Err(ApiError::field(format!("dislikes[{i}]"), "is among the likes, too")),
+        None => Ok(()),
+    }
+}
+
+/// The likes, the dislikes, and the ids that are neither because they have no embedding.
+async fn read_history(
+    reader: GroupReader<'_>,
+    field: FieldView<'_>,
+    request: &pb::RecommendRequest,
+) -> Result<(Embedded, Embedded, Vec<String>), ApiError> {
+    let all: BTreeSet<&String> = request.likes.iter().chain(&request.dislikes).collect();
+    let mut known = get::embeddings(reader, field, &Vec::from_iter(all.iter().copied().cloned())).await?;
+    let unknown = all.into_iter().filter(|id| !known.contains_key(*id)).cloned().collect();
+    let [likes, dislikes] = [&request.likes, &request.dislikes].map(|ids| {
+        let (ids, embeddings) = ids.iter().filter_map(|id| known.remove_entry(id)).unzip();
+        Embedded { ids, embeddings }
+    });
+    if likes.ids.is_empty() {
+        let text =
+            format!("none of the likes is an image with the field {:?}, not even {:?}", field.name, request.likes[0]);
+        return Err(ApiError::new(Reason::ImageNotFound, text));
+    }
+    Ok((likes, dislikes, unknown))
+}
+
+/// The embedding that is searched for, and what its scores mean.
+type Aim = (Vec<f32>, Option<ScoreScale>);
+
+/// Up to `k` interests, and the aim of each. Pure.
+fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calibration) -> (Vec<Interest>, Vec<Aim>) {
+    let (scale, dimension) = (calibration.pictures, likes.embeddings[0].len());
+    // Two kinds of fruit are alike, too, and still two interests.
+    let same = scale.map(|scale| 1.0 - (1.0 - scale.alike) / 4.0);
+    let interests = omma_learn::interests(&likes.embeddings, MAX_INTERESTS.min(k), same);
+    let term = |mut embedding: Vec<f32>, weight| {
+        normalise(&mut embedding, dimension).ok().map(|()| Term { embedding, weight, is_text: false })
+    };
+    // A dislike that resembles no like says nothing about them.
+    let is_related = |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.alike);
+    let nearest_like =
+        |dislike: &Vec<f32>| nearest(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
+    let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
+    let aim = |interest: &Interest| {
+        let mut avoided = vec![0.0; dimension];
+        for at in (0..nearest_likes.len())
+            .filter(|at| nearest_likes[*at].is_some_and(|(like, _)| interest.likes.contains(&like)))
+        {
+            avoided.iter_mut().zip(&dislikes.embeddings[at]).for_each(|(sum, number)| *sum += number);
+        }
+        let terms = Vec::from_iter(term(interest.sum.clone(), 1.0).into_iter().chain(term(avoided, -DISLIKE_WEIGHT)));
+        let first = || (likes.embeddings[interest.likes[0]].clone(), scale);
+        terms::sum(&terms, calibration, dimension).unwrap_or_else(first)
+    };
+    let aims = interests.iter().map(aim).collect();
+    (interests, aims)
+}
+
+/// Up to `k` different ones of the hits that were `found` for each interest. Each comes with its interest.
+fn take_turns(interests: &[Interest], found: Vec<Vec<pb::Hit>>, k: usize) -> Vec<(&Interest, pb::Hit)> {
+    let mut seen = HashSet::new();
+    let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
+    let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
+    for turn in omma_learn::turns(&weights) {
+        if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
+            break;
+        }
+        hits.extend(left[turn].find(|hit| seen.insert(hit.id.clone())).map(|hit| (&interests[turn], hit)));
+    }
+    hits
+}
+
+/// Names the like of its interest that each hit is nearest to.
+async fn explained(
+    reader: GroupReader<'_>,
+    field: FieldView<'_>,
+    likes: &Arc<Embedded>,
+    hits: Vec<(&Interest, pb::Hit)>,
+) -> Result<Vec<pb::Hit>, ApiError> {
+    let unclear = hits.iter().filter(|(interest, _)| interest.likes.len() > 1).map(|(_, hit)| hit.id.clone());
+    let embeddings: HashMap<_, _> = get::embeddings(reader, field, &Vec::from_iter(unclear)).await?;
+    let (likes, hits) =
+        (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
+    let explain = move |(own, hit): (Vec<usize>, pb::Hit)| {
+        let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
+        let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);
+        pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }
+    };
+    compute(move || hits.into_iter().map(explain).collect()).await
+}

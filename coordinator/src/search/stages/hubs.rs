@@ -1,0 +1,42 @@
+//! Puts those of the best hits last that are near to all of them: see [`omma_learn::hubs_last`].
+
+use omma_common::error::ApiError;
+
+use crate::context::compute;
+use crate::reads::get;
+use crate::router::GroupReader;
+use crate::search::plan::{Ranking, Stage};
+
+#[derive(Debug)]
+pub(in crate::search) struct HubsLast {
+    /// The name of the field by which hits are compared.
+    pub(in crate::search) field: String,
+}
+
+impl HubsLast {
+    /// So many of the best hits are compared with each other.
+    pub(in crate::search) const NEIGHBOURHOOD: usize = 40;
+}
+
+#[tonic::async_trait]
+impl Stage for HubsLast {
+    fn depth(&self, wanted: usize) -> usize {
+        wanted.max(Self::NEIGHBOURHOOD)
+    }
+
+    async fn run(&self, reader: GroupReader<'_>, ranking: &mut Ranking) -> Result<(), ApiError> {
+        let (field, ids) = (reader.collection.vector("field", &self.field)?, ranking.ids(Self::NEIGHBOURHOOD));
+        let known = get::embeddings(reader, field, &ids).await?;
+        // The others were deleted meanwhile.
+        let mut best = Vec::from_iter(ranking.hits.drain(..ids.len()).filter(|hit| known.contains_key(&hit.id)));
+        let reordered = compute(move || {
+            let (scores, embeddings): (Vec<_>, Vec<_>) =
+                best.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
+            Vec::from_iter(
+                omma_learn::hubs_last(&scores, &embeddings).into_iter().map(|at| std::mem::take(&mut best[at])),
+            )
+        });
+        ranking.hits.splice(..0, reordered.await?);
+        Ok(())
+    }
+}

@@ -1,0 +1,98 @@
+//! Validates attributes.
+
+use std::collections::BTreeMap;
+
+use omma_common::error::ApiError;
+use omma_common::file_attributes;
+use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
+use omma_common::schema::{FieldView, Schema, built_in};
+use omma_proto::v1::AttributeValue;
+use omma_proto::v1::attribute_value::Kind;
+use prost::Message;
+
+use super::at_most;
+use crate::Limits;
+
+/// Checks the attributes of a new image.
+pub(super) fn attributes(
+    field: &str,
+    attributes: &BTreeMap<String, AttributeValue>,
+    limits: &Limits,
+) -> Result<(), ApiError> {
+    at_most(field, ["has", "entries"], attributes.len(), "max-attributes", limits.max_attributes)?;
+    let bytes = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
+    at_most(field, ["is", "bytes large"], bytes, "max-attribute-bytes", limits.max_attribute_bytes)?;
+    for (name, value) in attributes {
+        // The length is left to `name_lengths`.
+        if name.is_empty() || name.contains(char::is_control) {
+            let problem = format!("has the name {name:?}; allowed are names without control characters, not empty");
+            return Err(ApiError::field(field, problem));
+        }
+        attribute(value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
+    }
+    Ok(())
+}
+
+/// Checks the attributes of an image's file.
+pub(super) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    let bytes = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
+    at_most(field, ["is", "bytes large"], bytes, "file attribute bytes", file_attributes::MAX_BYTES)?;
+    attributes.iter().try_for_each(|(name, value)| {
+        file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))
+    })
+}
+
+/// Checks the number of strings in all lists of a new image. Images from a backup are exempt, because they may be older
+/// than this limit.
+pub(super) fn list_strings(
+    field: &str,
+    attributes: &BTreeMap<String, AttributeValue>,
+    limits: &Limits,
+) -> Result<(), ApiError> {
+    let strings = |value: &AttributeValue| match &value.kind {
+        Some(Kind::StringListValue(list)) => list.values.len(),
+        _ => 0,
+    };
+    let strings = attributes.values().map(strings).sum();
+    at_most(field, ["has", "strings in its lists"], strings, "max-list-strings", limits.max_list_strings)
+}
+
+/// Checks the length of the names of a new image's attributes. Images from a backup are exempt, as from `list_strings`.
+pub(super) fn name_lengths(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+    let longest = attributes.keys().map(String::len).max().unwrap_or(0);
+    at_most(field, ["has a name of", "bytes"], longest, "attribute name bytes", MAX_ATTRIBUTE_NAME_BYTES)
+}
+
+/// Refuses names by which filters know other fields.
+pub(super) fn reserved_names(
+    path: &str,
+    attributes: &BTreeMap<String, AttributeValue>,
+    schema: Schema,
+) -> Result<(), ApiError> {
+    for name in attributes.keys() {
+        if name.starts_with(built_in::PREFIX) {
+            return Err(ApiError::field(path, format!("has the name {name:?}, which is Omma's")));
+        }
+        if schema.named(name).is_some_and(FieldView::is_scalar) {
+            return Err(ApiError::field(
+                path,
+                format!("has the name {name:?}, which is that of a field that Omma computes"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks an attribute's value. The error continues the sentence "the value …".
+pub(super) fn attribute(value: &AttributeValue) -> Result<(), &'static str> {
+    // 0001-01-01 to 9999-12-31, as google.protobuf.Timestamp says.
+    const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+    match &value.kind {
+        None => Err("has no value"),
+        Some(Kind::FloatValue(x)) if !x.is_finite() => Err("must be finite"),
+        Some(Kind::TimestampValue(t)) if !SECONDS.contains(&t.seconds) || !(0..1_000_000_000).contains(&t.nanos) => {
+            Err("is not between the years 1 and 9999")
+        }
+        Some(_) => Ok(()),
+    }
+}

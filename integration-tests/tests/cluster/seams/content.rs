@@ -1,0 +1,74 @@
+//! All that calls can read of a collection, to compare it with a restored one.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use omma_client::{ListOptions, Omma, query};
+use omma_proto::v1::{BackupImage, Collection, DuplicateGroup, DuplicateKind, Image, Projection, Subscription};
+
+use super::{backfilled, found_ids};
+
+pub(super) struct Content {
+    settings: Collection,
+    projections: Vec<Projection>,
+    subscriptions: Vec<Subscription>,
+    groups: Vec<DuplicateGroup>,
+    /// What a search finds from the image `other`.
+    pub(super) found: BTreeSet<String>,
+    images: Vec<Image>,
+    /// Only these have regions, the views of long pictures, and all decisions.
+    pub(super) stored: Vec<BackupImage>,
+}
+
+impl Content {
+    /// Reads it once the collection's jobs have caught up.
+    pub(super) async fn of(omma: &Omma, name: &str) -> Result<Self> {
+        backfilled(omma, name).await?;
+        let (mut settings, mut projections) = (omma.get_collection(name).await?, Vec::new());
+        (settings.name, settings.uid, settings.create_time, settings.digest, settings.memory_bytes) =
+            Default::default();
+        for field in &mut settings.fields {
+            field.id = 0;
+            if field.projection.is_some() {
+                projections.push(omma.get_projection(name, &field.name).await?);
+            }
+        }
+        let options = ListOptions { include_embeddings: true, include_thumbnail: true, ..ListOptions::default() };
+        Ok(Self {
+            settings,
+            projections,
+            subscriptions: omma.list_subscriptions(name).await?,
+            groups: omma.list_duplicates(name, DuplicateKind::Unspecified, String::new()).await?.groups,
+            found: found_ids(omma, name, query::stored("other", 100)).await?,
+            images: omma.list_images(name, &options, "").await?.images,
+            stored: stored(omma, name).await?,
+        })
+    }
+
+    /// Checks that the collection `name` has exactly this content.
+    pub(super) async fn is_in(&self, omma: &Omma, name: &str) -> Result<()> {
+        let Self { settings, projections, subscriptions, groups, found, images, stored } = Self::of(omma, name).await?;
+        ensure!(settings == self.settings, "{settings:?} was {:?}", self.settings);
+        ensure!(projections == self.projections, "the projections have changed");
+        ensure!(subscriptions == self.subscriptions, "{subscriptions:?} was {:?}", self.subscriptions);
+        ensure!(groups == self.groups, "{groups:?} was {:?}", self.groups);
+        ensure!(found == self.found, "{found:?} was {:?}", self.found);
+        ensure!(images == self.images, "the images have changed");
+        ensure!(stored == self.stored, "the stored values have changed");
+        Ok(())
+    }
+}
+
+async fn stored(omma: &Omma, name: &str) -> Result<Vec<BackupImage>> {
+    let mut images = Vec::new();
+    for snapshot in omma.begin_backup(name, &[]).await?.group_backups {
+        let mut next = Some(String::new());
+        while let Some(token) = next {
+            let page = omma.read_backup(name, &snapshot.backup_token, &token).await?;
+            images.extend(page.images);
+            next = Some(page.next_page_token).filter(|token| !token.is_empty());
+        }
+    }
+    images.sort_by(|a, b| a.id.cmp(&b.id));
+    Ok(images)
+}

@@ -1,0 +1,84 @@
+//! Hiding an image writes a few bytes, and makes no search dearer.
+
+use anyhow::{Context, Result, ensure};
+use omma_client::{Omma, image_from_embedding, query};
+use omma_integration_tests::admin;
+use omma_integration_tests::cluster::Cluster;
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_proto::v1::DecideDuplicatesRequest;
+
+use super::{about, found_ids, group_duplicates, start, store};
+
+const NAME: &str = "hiding";
+const PAIRS: usize = 20;
+const SEARCHES: usize = 20;
+
+/// Stores pairs of identical embeddings, and forms their groups. Returns the ids of the second ones.
+async fn pairs(cluster: &Cluster, omma: &Omma, dimension: usize) -> Result<Vec<String>> {
+    cluster.client()?.create(NAME, Some(dimension as u32)).await?;
+    let mut rng = generator(seed("hiding"), 0);
+    let pair = |n: usize| {
+        let values = unit_vector(&mut rng, dimension);
+        [n.to_string(), format!("{n}-copy")].map(|id| image_from_embedding(id, values.clone()))
+    };
+    store(omma, NAME, (0..PAIRS).flat_map(pair).collect()).await?;
+    group_duplicates(omma, NAME).await?;
+    Ok((0..PAIRS).map(|n| format!("{n}-copy")).collect())
+}
+
+/// All bytes that the node has written, also to sockets.
+fn written(cluster: &Cluster) -> Result<usize> {
+    let pid = cluster.shard_process(0)?.pid().context("the node does not run")?;
+    let counters = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
+    Ok(counters.lines().find_map(|line| line.strip_prefix("wchar: ")).context("no wchar")?.parse()?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hiding_rewrites_no_image() -> Result<()> {
+    let (cluster, omma) = start("hiding_writes", 1).await?;
+    // Each embedding takes 16 KB.
+    let copies = pairs(&cluster, &omma, 8192).await?;
+    let mut least = usize::MAX;
+    // A checkpoint may fall into one of the rounds.
+    for _ in 0..3 {
+        let before = written(&cluster)?;
+        omma.decide_duplicates(DecideDuplicatesRequest { hide: copies.clone(), ..about(NAME) }).await?;
+        least = least.min((written(&cluster)? - before) / PAIRS);
+        ensure!(found_ids(&omma, NAME, query::stored("0", 100)).await?.len() == PAIRS - 1, "they are not hidden");
+        omma.decide_duplicates(DecideDuplicatesRequest { show: copies.clone(), ..about(NAME) }).await?;
+    }
+    ensure!(least < 4_000, "hiding has written {least} bytes for each image");
+    let status = cluster.status().await?;
+    let replica = &status.groups.last().context("no group")?.replicas[0];
+    let indexed = replica.graph_count + replica.unindexed_count;
+    ensure!(replica.tombstone_count == 0 && indexed == 2 * PAIRS as u64, "the index has changed: {replica:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hidden_images_repeat_no_search_beside_writes() -> Result<()> {
+    let (cluster, omma) = start("hiding_searches", 1).await?;
+    let hide = pairs(&cluster, &omma, 64).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) }).await?;
+    let search = async || {
+        let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
+        ensure!(found.len() >= PAIRS && found.iter().all(|id| !id.ends_with("-copy")), "{found:?}");
+        Ok(())
+    };
+    let counts = async || {
+        let samples = admin::metrics(cluster.admin_ports()[0]).await?;
+        let rpc = ("rpc", "omma.internal.v1.ShardService/GetStandIns");
+        let asked = admin::sum(&samples, "omma_rpc_requests_total", &[rpc]);
+        asked.zip(admin::sum(&samples, "omma_search_seconds_count", &[])).context("nothing is counted")
+    };
+    // The first search finds out what stands in for the hidden images.
+    search().await?;
+    let (asked, searched) = counts().await?;
+    for n in 0..SEARCHES {
+        let values = Vec::from_iter((0..64).map(|at| f32::from(at == n)));
+        tokio::try_join!(store(&omma, NAME, vec![image_from_embedding("busy", values)]), search())?;
+    }
+    let now = counts().await?;
+    ensure!(now == (asked, searched + SEARCHES as f64), "{now:?} after {asked} and {searched}");
+    Ok(())
+}

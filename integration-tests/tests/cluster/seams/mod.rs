@@ -1,0 +1,81 @@
+//! Features together: all calls with `every_sort` of field, `backups` under change, what images pass on in their `succession`,
+//! and what `hiding` costs.
+
+mod backups;
+mod content;
+mod every_sort;
+mod hiding;
+mod sample;
+mod succession;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use omma_client::{Omma, SearchOptions};
+use omma_common::schema::Schema;
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::models;
+use omma_proto::v1::{DecideDuplicatesRequest, JobState, ListEventsRequest, NewImage, Query, SearchResponse};
+
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// One node with so many `groups`, whose default model is the tiny "clip".
+async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> {
+    let options = ClusterOptions { groups, ..ClusterOptions::single(name) };
+    let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny("clip").to_string_lossy()])).await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    Ok((cluster, omma))
+}
+
+/// Stores images, all of which must succeed.
+async fn store(omma: &Omma, collection: &str, images: Vec<NewImage>) -> Result<()> {
+    for outcome in omma.put_images(collection, images).await? {
+        outcome.result.with_context(|| outcome.id.clone())?;
+    }
+    Ok(())
+}
+
+async fn search(omma: &Omma, collection: &str, query: Query) -> Result<SearchResponse> {
+    Ok(omma.search(collection, query, &SearchOptions::default()).await?)
+}
+
+async fn found_ids(omma: &Omma, collection: &str, query: Query) -> Result<BTreeSet<String>> {
+    Ok(search(omma, collection, query).await?.hits.into_iter().map(|hit| hit.id).collect())
+}
+
+/// Waits until each computed field is ready, and all images have it.
+async fn backfilled(omma: &Omma, name: &str) -> Result<()> {
+    let begun = tokio::time::Instant::now();
+    loop {
+        let collection = omma.get_collection(name).await?;
+        let mut computed = Schema::from(&collection).added().filter(|field| field.is_computed());
+        if computed.all(|field| field.is_ready() && field.image_count == collection.image_count) {
+            return Ok(());
+        }
+        ensure!(begun.elapsed() < PATIENCE, "a field is not backfilled: {collection:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Runs the job that forms the groups of duplicates.
+async fn group_duplicates(omma: &Omma, collection: &str) -> Result<()> {
+    let job_id = omma.find_duplicates(collection).await?.job_id;
+    let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;
+    ensure!(job.state() == JobState::Done, "{job:?}");
+    Ok(())
+}
+
+/// A request without decisions.
+fn about(collection: &str) -> DecideDuplicatesRequest {
+    DecideDuplicatesRequest { collection: collection.into(), ..Default::default() }
+}
+
+/// The ids in the events after `cursor`, which then moves on.
+async fn events(omma: &Omma, collection: &str, subscription: &str, cursor: &mut String) -> Result<Vec<String>> {
+    let (collection, subscription) = (collection.to_owned(), subscription.to_owned());
+    let request = ListEventsRequest { collection, subscription, cursor: cursor.clone(), ..Default::default() };
+    let page = omma.list_events(request).await?;
+    *cursor = page.cursor;
+    Ok(page.events.into_iter().map(|event| event.image_id).collect())
+}

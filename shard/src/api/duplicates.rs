@@ -1,0 +1,119 @@
+//! Finds the copies of a query's picture, of images of any collection, and of the pictures of a put. Stores what is known of them,
+//! and says which ones stand in for others. Also locates a query's picture in its hits.
+
+use bytes::Bytes;
+use omma_common::deadline::Deadline;
+use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::values::{self, Values};
+use omma_encoder::Flow;
+use omma_proto::internal::v1::{
+    ChangeDuplicatesRequest, ChangeDuplicatesResponse, GetStandInsRequest, GetStandInsResponse, LocatePictureRequest,
+    LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PutRecord,
+};
+use omma_proto::v1::{Duplicate, DuplicatesOfImage};
+
+use super::read::{ResponseBudget, barrier};
+use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
+use crate::features::duplicates::{Finder, Subject, changes, stand_ins};
+use crate::features::on_write::RecordBuilder;
+use crate::group::GroupError;
+use crate::images::slots::slot_set;
+use crate::node::blocking;
+use crate::node::encode::count_refusal;
+use crate::node::remote::Purpose;
+
+impl ShardApi {
+    pub(super) async fn match_pictures(
+        &self,
+        request: MatchPicturesRequest,
+        deadline: Deadline,
+    ) -> ApiResult<MatchPicturesResponse> {
+        let (MatchPicturesRequest { header, picture, images, are_stored, client }, node) = (request, &*self.node);
+        let finder = Finder::new(node, self.local_replica(header)?.1, Purpose::Request { client }, deadline)?;
+        let mut subjects: Vec<_> = images.iter().map(|image| Subject::of(image, finder.field())).collect();
+        subjects.iter_mut().filter(|_| !are_stored).for_each(|subject| subject.id.clear());
+        if !picture.is_empty() {
+            // Without the model, another node encodes the thumbnail.
+            let (model, flow) =
+                (finder.model_space().and_then(|space| node.models.get(space)), Flow { client, urgent: true });
+            let digest = blake3::hash(&picture);
+            let encoded = node
+                .encoder
+                .encode(picture, model.as_slice(), flow, deadline, true)
+                .await
+                .inspect_err(count_refusal)?;
+            let mut values = Values::from([
+                (THUMBNAIL, encoded.thumbnail),
+                (FILE, values::of_attributes(encoded.file_attributes, Bytes::new())),
+            ]);
+            values.extend(encoded.embeddings.first().map(|embeddings| (finder.field(), embeddings.to_value())));
+            subjects.push(Subject::new("", digest.as_bytes(), &values, finder.field()));
+        }
+        let found = finder
+            .copies(subjects)
+            .await?
+            .into_iter()
+            .zip(images.into_iter().map(|image| image.id).chain([String::new()]));
+        Ok(MatchPicturesResponse {
+            found: found.map(|(duplicates, id)| DuplicatesOfImage { id, duplicates }).collect(),
+        })
+    }
+
+    pub(super) async fn change_duplicates(
+        &self,
+        request: ChangeDuplicatesRequest,
+        deadline: Deadline,
+    ) -> ApiResult<ChangeDuplicatesResponse> {
+        let (shard, header) = self.local_replica(request.header)?;
+        shard.replica.check_leader()?;
+        self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
+        let applied_index = changes::store(&shard, &header, &request.request_id, request.changes, deadline).await?;
+        Ok(ChangeDuplicatesResponse { applied_index })
+    }
+
+    pub(super) async fn stand_ins(
+        &self,
+        request: GetStandInsRequest,
+        deadline: Deadline,
+    ) -> BudgetedResult<GetStandInsResponse> {
+        let GetStandInsRequest { header, consistency, min_applied_index, slots, client } = request;
+        let read = self.begin_read(header, Some(barrier(consistency, min_applied_index)), client, deadline).await?;
+        blocking(move || {
+            let found =
+                stand_ins::of_group(&read.state, &read.header, Some(&slot_set(&slots))).map_err(|e| read.error(e))?;
+            let mut budget = ResponseBudget::new(&read.node, client);
+            budget.take(&found)?;
+            Ok(budget.attach_to(found))
+        })
+        .await
+    }
+
+    pub(super) async fn locate(
+        &self,
+        request: LocatePictureRequest,
+        deadline: Deadline,
+    ) -> ApiResult<LocatePictureResponse> {
+        let LocatePictureRequest { part, thumbnails, client } = request;
+        let found = self.node.comparer.locate(part, thumbnails, client, deadline).await?;
+        Ok(LocatePictureResponse {
+            boxes: (0..).zip(found).filter_map(|(position, at)| Some((position, at?))).collect(),
+        })
+    }
+}
+
+/// The stored copies of each record that `asks` for them.
+pub(super) async fn duplicates_of(
+    put: &RecordBuilder<'_>,
+    records: &[ApiResult<PutRecord>],
+    asks: &[bool],
+) -> ApiResult<Vec<Vec<Duplicate>>> {
+    if !asks.contains(&true) {
+        return Ok(vec![Vec::new(); records.len()]);
+    }
+    let finder = Finder::new(put.node, put.header.clone(), Purpose::Request { client: put.flow.client }, put.deadline)?;
+    let subject = |(record, asks): (&ApiResult<PutRecord>, &bool)| match record {
+        Ok(record) if *asks => Subject::new(&record.id, &record.content_digest, &record.values, finder.field()),
+        _ => Subject::default(),
+    };
+    finder.copies(records.iter().zip(asks).map(subject).collect()).await
+}

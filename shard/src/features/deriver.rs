@@ -1,0 +1,130 @@
+//! What a source of fields is, and what it gets of an image.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use omma_common::deadline::Deadline;
+use omma_common::embeddings::Embeddings;
+use omma_common::error::ApiError;
+use omma_common::file_attributes::{self, Attributes};
+use omma_common::ids::FieldId;
+use omma_common::schema::FieldView;
+use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::values::{self, Values};
+use omma_encoder::{Encoded, Flow, RgbImage};
+use omma_proto::internal::v1::{EncodePictureRequest, PictureParts};
+use omma_proto::v1::{BoundingBox, FieldKind};
+
+use crate::node::Node;
+
+/// A row of the registry.
+pub(crate) struct Source {
+    /// See `Field.source`.
+    pub(crate) name: &'static str,
+    /// The kind of its values and what they are, if it can be added to a collection without further settings.
+    pub(crate) addable: Option<(FieldKind, &'static str)>,
+    /// `None` if a job of its own sets its values.
+    pub(crate) deriver: Option<&'static dyn Deriver>,
+}
+
+/// What the values of a field are computed from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Input {
+    /// [`Draft::decoded`], which only a write has.
+    Decoded,
+    /// [`Draft::embed`]: the picture, or in a backfill its thumbnail.
+    Picture,
+    /// [`Draft::thumbnail`], or its [`Draft::pixels`].
+    Thumbnail,
+    /// The value of the field's input, in [`Draft::values`].
+    Field,
+}
+
+/// Computes the values of a field: on the leader before it proposes a write, and in the job that backfills the field.
+#[tonic::async_trait]
+pub(crate) trait Deriver: Sync {
+    fn input(&self) -> Input;
+
+    /// How the field's model is to see the picture. A write then decodes it once for all models.
+    fn parts(&self) -> Option<PictureParts> {
+        None
+    }
+
+    /// Whether a put of the same picture makes the stored value outdated. `image` has the stored values.
+    fn is_outdated(&self, _image: &Draft<'_>) -> bool {
+        false
+    }
+
+    /// The value, in the form of the field's kind: see [`omma_common::schema::values`]. It must not block.
+    ///
+    /// # Errors
+    /// With the code `INVALID_ARGUMENT` if the image is unusable. After others it is tried again.
+    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError>;
+}
+
+/// An image whose values are being computed.
+pub(crate) struct Draft<'a> {
+    pub(crate) node: &'a Node,
+    /// Its place in the encoder's queues; `None` in a job, which only gets the time that requests leave.
+    pub(crate) flow: Option<Flow>,
+    pub(crate) deadline: Deadline,
+    /// Those that are stored, sent, or computed so far.
+    pub(crate) values: Values,
+    /// Empty in a job.
+    pub(crate) picture: Bytes,
+    /// What its sender knows of its file.
+    pub(crate) sent_file_attributes: Attributes,
+    /// See `Collection.keep_gps`.
+    pub(crate) keep_gps: bool,
+    /// What the decoder has found; empty unless a field lacked it.
+    pub(crate) decoded: Encoded,
+    /// What this node's models have made of the picture as it was decoded.
+    pub(crate) embedded: BTreeMap<FieldId, Embeddings>,
+}
+
+impl<'a> Draft<'a> {
+    /// An image of which only these values are known.
+    pub(crate) fn new(node: &'a Node, flow: Option<Flow>, deadline: Deadline, values: Values) -> Self {
+        let (picture, sent_file_attributes, decoded, embedded) = Default::default();
+        Self { node, flow, deadline, values, picture, sent_file_attributes, keep_gps: false, decoded, embedded }
+    }
+
+    /// A small JPEG, with a shorter side of mostly 256 pixels. A write has it even if the collection keeps none.
+    pub(crate) fn thumbnail(&self) -> &Bytes {
+        self.values.get(&THUMBNAIL).unwrap_or(&self.decoded.thumbnail)
+    }
+
+    /// The thumbnail, decoded in the sandbox. It has at least one pixel.
+    #[allow(dead_code)]
+    pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
+        self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.deadline).await
+    }
+
+    /// The boxes that a sender has named in the picture: now, or else earlier.
+    pub(crate) fn boxes(&self) -> Vec<BoundingBox> {
+        Some(file_attributes::boxes(&self.sent_file_attributes))
+            .filter(|sent| !sent.is_empty())
+            .unwrap_or_else(|| self.stored_boxes())
+    }
+
+    pub(crate) fn stored_boxes(&self) -> Vec<BoundingBox> {
+        file_attributes::boxes(&values::attributes_value(&self.values, FILE).attributes)
+    }
+
+    /// What the model of a field makes of these `parts` of the picture. Any node may compute it.
+    pub(crate) async fn embed(&self, field: FieldView<'_>, parts: PictureParts) -> Result<Bytes, ApiError> {
+        if let Some(embeddings) = self.embedded.get(&field.id) {
+            return Ok(embeddings.to_value());
+        }
+        let request = EncodePictureRequest {
+            picture: if self.picture.is_empty() { self.thumbnail() } else { &self.picture }.clone(),
+            vector_space_id: field.space_id().to_owned(),
+            parts: parts.into(),
+            boxes: self.boxes(),
+            client: self.flow.map_or(0, |flow| flow.client),
+            background: self.flow.is_none(),
+            ..EncodePictureRequest::default()
+        };
+        Ok(self.node.encode_anywhere(request, self.deadline).await?.to_value())
+    }
+}

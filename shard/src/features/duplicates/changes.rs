@@ -1,0 +1,52 @@
+//! Stores changes of what is known and decided about duplicates. The leader reads each state, and proposes the changed one.
+
+use std::sync::Arc;
+
+use omma_common::deadline::Deadline;
+use omma_common::duplicates::state;
+use omma_common::error::ApiError;
+use omma_common::schema::built_in::DUPLICATES;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{DuplicateChange, GroupRequestHeader, PutMode, PutRecord};
+use prost::Message;
+
+use crate::group::state_machine::StateError;
+use crate::images::Snapshot;
+use crate::node::propose::{command_for, put_of};
+use crate::node::{LocalReplica, blocking};
+
+/// Returns the log index of the changes.
+pub(crate) async fn store(
+    shard: &LocalReplica,
+    header: &GroupRequestHeader,
+    request_id: &str,
+    changes: Vec<DuplicateChange>,
+    deadline: Deadline,
+) -> Result<u64, ApiError> {
+    let (changes, uid) = (Arc::new(changes), header.collection_uid);
+    loop {
+        let (images, changes) = (shard.state.clone(), changes.clone());
+        let records = blocking(move || {
+            let snapshot = images.snapshot_of(uid)?;
+            changes.iter().map(|change| record(&snapshot, change)).collect::<Result<_, _>>()
+        });
+        let put = command_for(header, request_id, Command::Put(put_of(header, records.await?)));
+        if let Some((_, index)) = shard.try_propose(put, deadline).await? {
+            return Ok(index);
+        }
+    }
+}
+
+fn record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<PutRecord, StateError> {
+    let stored = snapshot.document(&change.id, [DUPLICATES])?.unwrap_or_default();
+    Ok(PutRecord {
+        id: change.id.clone(),
+        mode: PutMode::Update.into(),
+        values: [(DUPLICATES, state::to_value(&state::changed(state::read(&stored.values), change)))].into(),
+        expected_etag: change.expected_etag.clone(),
+        expected_versions: [(DUPLICATES, stored.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
+        // A retry may choose another image to stand in.
+        intent: DuplicateChange { stand_in: 0, ..change.clone() }.encode_to_vec().into(),
+        ..PutRecord::default()
+    })
+}

@@ -1,0 +1,20 @@
+//! Finds copies of pictures, and puts them into groups.
+//!
+//! `finder` asks the index for the candidates of a `subject`, and verifies them. A job does that for each image, and stores the
+//! matches in the field `omma.matches`. Then `regroup` reads all matches, and `changes` the field `omma.duplicates` to the
+//! `memberships` of the groups that `grouping` forms. `stand_ins` tells readers which images are really hidden.
+
+pub(crate) mod changes;
+mod finder;
+mod grouping;
+mod memberships;
+mod regroup;
+pub(crate) mod stand_ins;
+mod subject;
+
+pub(crate) use finder::Finder;
+pub(crate) use regroup::Regrouping;
+pub(crate) use subject::Subject;
+
+pub(super) const SOURCE: super::deriver::Source =
+    super::deriver::Source { name: "duplicates", addable: None, deriver: None };

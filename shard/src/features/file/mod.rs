@@ -1,0 +1,36 @@
+//! What the picture's file knows: what the decoder reads, and what its sender adds.
+
+use bytes::Bytes;
+use omma_common::error::ApiError;
+use omma_common::file_attributes;
+use omma_common::schema::{FieldView, values};
+
+use super::deriver::{Deriver, Draft, Input, Source};
+
+pub(super) const SOURCE: Source = Source { name: "file", addable: None, deriver: Some(&File) };
+
+struct File;
+
+#[tonic::async_trait]
+impl Deriver for File {
+    fn input(&self) -> Input {
+        Input::Decoded
+    }
+
+    fn is_outdated(&self, image: &Draft<'_>) -> bool {
+        !image.sent_file_attributes.is_empty()
+    }
+
+    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
+        let mut file = match image.values.contains_key(&field.id) {
+            true => values::attributes_value(&image.values, field.id).attributes,
+            false => image.decoded.file_attributes.clone(),
+        };
+        file.extend(image.sent_file_attributes.clone());
+        file_attributes::retain_kept(&mut file, image.keep_gps);
+        if let Some(taken) = file.get(file_attributes::TAKEN).cloned() {
+            file_attributes::set_year(&mut file, &taken);
+        }
+        Ok(values::of_attributes(file, Bytes::new()))
+    }
+}

@@ -1,0 +1,68 @@
+//! A linear map of the embeddings of another field, which was learned from labels.
+
+use bytes::Bytes;
+use omma_common::embeddings::Embeddings;
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::{FieldView, source};
+use omma_common::vector;
+use omma_index::dot;
+use omma_proto::v1::Projection;
+
+use super::deriver::{Deriver, Draft, Input, Source};
+use crate::node::{Node, blocking};
+
+pub(super) const SOURCE: Source = Source { name: source::PROJECTION, addable: None, deriver: Some(&Projector) };
+
+struct Projector;
+
+#[tonic::async_trait]
+impl Deriver for Projector {
+    fn input(&self) -> Input {
+        Input::Field
+    }
+
+    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
+        let unfit = |problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}"));
+        let input =
+            Embeddings::from_value(&image.values.get(&field.base().id).cloned().unwrap_or_default()).map_err(unfit)?;
+        Ok(project(image.node, &field.projection.clone().unwrap_or_default(), input).await?.to_value())
+    }
+}
+
+/// Projects embeddings, and keeps their boxes.
+pub(crate) async fn project(node: &Node, projection: &Projection, input: Embeddings) -> Result<Embeddings, ApiError> {
+    let weights = node.models.projections.get(projection).await?;
+    let projected = blocking(move || {
+        let parts = input.parts.iter().map(|(place, numbers)| Some((*place, apply(&weights, numbers)?)));
+        Some(Embeddings { whole: apply(&weights, &input.whole)?, parts: parts.collect::<Option<_>>()? })
+    });
+    projected.await.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its projection"))
+}
+
+/// See `Projection.weights`. `None` if they are not for embeddings of this length.
+fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
+    let dimension = embedding.len();
+    let (centre, rows) =
+        weights.split_at_checked(dimension).filter(|(_, rows)| dimension > 0 && rows.len() % dimension == 0)?;
+    let centred: Vec<f32> = embedding.iter().zip(centre).map(|(own, mean)| own - mean).collect();
+    let mut projected: Vec<f32> = rows.chunks_exact(dimension).map(|row| dot(row, &centred)).collect();
+    // The centre itself has no direction, but its image must be stored.
+    if vector::normalise(&mut projected, rows.len() / dimension).is_err() {
+        projected.fill((dimension as f32 / rows.len() as f32).sqrt());
+    }
+    Some(projected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_embedding_is_centred_mapped_and_scaled() {
+        let weights = [[0.5, 0.0, 0.0], [6.0, 0.0, 0.0], [0.0, 0.0, 0.0]].concat();
+        assert_eq!(apply(&weights, &[1.0, 0.0, 0.0]), Some(vec![1.0, 0.0]));
+        assert_eq!(apply(&weights, &[0.0, 1.0, 0.0]), Some(vec![-1.0, 0.0]));
+        assert_eq!(apply(&weights, &[0.5, 0.0, 0.0]), Some(vec![0.5f32.sqrt(); 2]));
+        assert_eq!([apply(&weights, &[]), apply(&weights, &[1.0, 0.0])], [None, None]);
+    }
+}

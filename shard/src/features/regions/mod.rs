@@ -1,0 +1,31 @@
+//! A model's embeddings of parts of the picture: of a grid, or of the boxes that its sender has named.
+
+use bytes::Bytes;
+use omma_common::error::ApiError;
+use omma_common::schema::{FieldView, source};
+use omma_proto::internal::v1::PictureParts;
+
+use super::deriver::{Deriver, Draft, Input, Source};
+
+pub(super) const SOURCE: Source = Source { name: source::REGIONS, addable: None, deriver: Some(&Regions) };
+
+struct Regions;
+
+#[tonic::async_trait]
+impl Deriver for Regions {
+    fn input(&self) -> Input {
+        Input::Picture
+    }
+
+    fn parts(&self) -> Option<PictureParts> {
+        Some(PictureParts::Regions)
+    }
+
+    fn is_outdated(&self, image: &Draft<'_>) -> bool {
+        image.boxes() != image.stored_boxes()
+    }
+
+    async fn derive(&self, field: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
+        image.embed(field, PictureParts::Regions).await
+    }
+}

@@ -1,0 +1,63 @@
+//! Applies deletes, and drops collections.
+
+use omma_common::slot::slot_of;
+use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRefusal};
+
+use super::changes::PendingChanges;
+use super::command::{RECORDS_PER_COMMAND, refused};
+use super::retry;
+use super::writer::Writer;
+use crate::group::state_machine::StateError;
+use crate::images::store::writes::{data_bytes, dropped};
+use crate::images::store::{etag, keys};
+use crate::images::{Document, schema_of};
+
+impl PendingChanges<'_> {
+    pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
+        if delete.ids.len() > RECORDS_PER_COMMAND {
+            return Ok(refused(ImageRefusal::Invalid));
+        }
+        if !delete.ids.iter().all(|id| self.slots.is_writable(slot_of(id))) {
+            return Ok(refused(ImageRefusal::SlotsMoved));
+        }
+        match self.is_dropped(uid) {
+            // This group has never stored an image of the collection.
+            None => return Ok(retry::delete_outcome(vec![false; delete.ids.len()])),
+            Some(true) => return Ok(refused(ImageRefusal::CollectionDropped)),
+            Some(false) => {}
+        }
+        let (mut writer, mut existed) = (self.writer(uid), Vec::with_capacity(delete.ids.len()));
+        for (position, id) in delete.ids.iter().enumerate() {
+            let schema = schema_of(writer.collection);
+            let is_expected = |old: &Document| {
+                let etag = || etag::of(schema, &old.record.content_digest, &old.values);
+                delete.versions.get(position).is_none_or(|versions| *versions == old.versions_digest(schema))
+                    && delete.expected_etags.get(id).is_none_or(|expected| *expected == etag())
+            };
+            let old = writer.find(id)?.filter(is_expected);
+            if let Some(old) = &old {
+                writer.remove(old);
+                writer.note_for_move(keys::version(index, position), id);
+            }
+            existed.push(old.is_some());
+        }
+        Ok(retry::delete_outcome(existed))
+    }
+
+    /// Removes an image whose slot is not served here. Returns whether it existed.
+    pub(super) fn delete_id(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
+        if self.is_dropped(uid) != Some(false) {
+            return Ok(false);
+        }
+        let mut writer = self.writer(uid);
+        Ok(writer.find(id)?.map(|old| writer.remove(&old)).is_some())
+    }
+
+    /// Drops a collection. Its records are removed in the background: there may be millions.
+    pub(super) fn drop_collection(&mut self, uid: u64) -> ImageOutcome {
+        let Writer { collection, removed_bytes, .. } = self.writer(uid);
+        let deleted_count = u32::try_from(collection.image_count).unwrap_or(u32::MAX);
+        *removed_bytes += data_bytes(&std::mem::replace(collection, dropped(uid)));
+        ImageOutcome { deleted_count, ..ImageOutcome::default() }
+    }
+}

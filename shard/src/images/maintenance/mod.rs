@@ -1,0 +1,249 @@
+//! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
+//! what is left of dropped collections, dropped fields and forgotten outcomes.
+
+mod compaction;
+mod graphs;
+mod outcomes;
+
+use std::collections::HashSet;
+use std::fmt::Display;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError, TryRecvError};
+use std::time::{Duration, Instant};
+
+use omma_common::ids::GroupId;
+use omma_index::attributes;
+use parking_lot::Mutex;
+
+use self::compaction::IDLE_TIME;
+use super::indexes::checkpoint;
+use super::indexes::collection::Indexes;
+use super::replica::Inner;
+use super::replica::data::ReplicaData;
+use super::store::keys;
+use crate::group::state_machine::StateError;
+use crate::store::Batch;
+
+/// Images that are added to a graph before the thread turns to the next collection.
+pub(super) const BATCH_SIZE: usize = 256;
+/// Wait when there was nothing to do. It doubles each time, up to `MAX_IDLE_WAIT`. Meanwhile searches compare new images
+/// exactly, so results do not suffer.
+const MIN_IDLE_WAIT: Duration = Duration::from_millis(50);
+const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
+/// Wait after a failure, so that a full disk is not retried all the time.
+const RETRY_WAIT: Duration = Duration::from_secs(5);
+/// While memory is full, the store is asked so often to free what it can.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
+/// Rebuilds that take more memory run one at a time in a process, and so do such checkpoints: all groups of a node gain and lose
+/// their images at the same time.
+const SMALL_WORK_BYTES: usize = 16 << 20;
+static LARGE_REBUILD: Mutex<()> = Mutex::new(());
+static LARGE_CHECKPOINT: Mutex<()> = Mutex::new(());
+
+/// The maintenance thread, which ends when this is dropped.
+pub(in crate::images) struct Maintenance {
+    /// The thread ends once this is dropped.
+    running: Option<mpsc::Sender<()>>,
+    thread: Option<std::thread::JoinHandle<()>>,
+}
+
+impl Maintenance {
+    pub(in crate::images) fn start(state: Arc<Inner>) -> Result<Self, StateError> {
+        let (running, stopped) = mpsc::channel::<()>();
+        let thread = std::thread::Builder::new().name(format!("images-{}", state.group)).spawn(move || {
+            let mut schedule = Schedule {
+                stopped,
+                upkeep: Instant::now(),
+                released: Instant::now(),
+                waiting: HashSet::new(),
+                removed_outcomes: 0,
+                last_applied: (0, Instant::now()),
+            };
+            let mut wait = Duration::ZERO;
+            while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
+                // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
+                wait = match catch_unwind(AssertUnwindSafe(|| round(&state, &mut schedule))) {
+                    Ok(Ok(true)) => Duration::ZERO,
+                    Ok(Ok(false)) => (2 * wait).clamp(MIN_IDLE_WAIT, MAX_IDLE_WAIT),
+                    Ok(Err(error)) => {
+                        tracing::error!(group = state.group, %error, "maintenance failed; trying again");
+                        RETRY_WAIT
+                    }
+                    Err(_) => {
+                        tracing::error!(group = state.group, "maintenance panicked; trying again");
+                        RETRY_WAIT
+                    }
+                };
+            }
+        })?;
+        Ok(Self { running: Some(running), thread: Some(thread) })
+    }
+}
+
+impl Drop for Maintenance {
+    fn drop(&mut self) {
+        drop(self.running.take());
+        let _ = self.thread.take().map(std::thread::JoinHandle::join);
+    }
+}
+
+/// What the thread remembers between rounds.
+struct Schedule {
+    /// Disconnected once the thread must end.
+    stopped: mpsc::Receiver<()>,
+    /// The next check for rebuilds and checkpoints. It is delayed after one failed or the disk was full, because checking
+    /// takes longer for a larger graph.
+    upkeep: Instant,
+    /// See [`release_memory_if_full`].
+    released: Instant,
+    /// The kinds of work that wait for disk space or memory.
+    waiting: HashSet<&'static str>,
+    /// No forgotten outcome is left up to this log index.
+    removed_outcomes: u64,
+    /// The applied index, and the time of its last change.
+    last_applied: (u64, Instant),
+}
+
+impl Schedule {
+    /// Whether `work` must wait because there is no `room`. Warns when it begins to.
+    fn waits(&mut self, work: &'static str, group: GroupId, room: Result<(), impl Display>) -> bool {
+        let Err(why) = room else {
+            self.waiting.remove(work);
+            return false;
+        };
+        self.upkeep = Instant::now() + RETRY_WAIT;
+        if self.waiting.insert(work) {
+            tracing::warn!(group, %why, "no {work} until the node has room for them");
+        }
+        true
+    }
+}
+
+/// One round over all collections. Returns whether more work can be done immediately.
+fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
+    state.backups.drop_idle();
+    let data = state.data();
+    data.remove_retired();
+    let mut busy = false;
+    for collection in data.collections.all_live() {
+        let mut is_busy = false;
+        for vector in collection.all_vectors() {
+            if vector.shorten_if_due(&data.config.memory) {
+                graphs::outdate_checkpoint(&data, &collection)?;
+            }
+            // Once all are linked, checks whether later images have disconnected earlier ones.
+            is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
+        }
+        busy |= is_busy;
+        graphs::limit_changes(&data, &collection)?;
+        attributes::compact(&collection.attributes);
+        // New images are added to the graph even if this fails.
+        if schedule.upkeep <= Instant::now()
+            && let Err(error) = rebuild_and_checkpoint(state, &data, &collection, schedule, is_busy)
+        {
+            schedule.upkeep = Instant::now() + RETRY_WAIT;
+            let (group, collection_uid) = (state.group, collection.uid);
+            tracing::error!(group, collection_uid, %error, "cannot update a graph; trying again");
+        }
+    }
+    for uid in data.collections.awaiting_cleanup() {
+        for prefix in keys::contents(uid) {
+            data.table.remove_prefix(&prefix)?;
+        }
+        checkpoint::remove(&data.checkpoints, uid)?;
+        // Otherwise each restart would look for the records of every collection that was ever dropped.
+        data.table.insert(keys::cleared(uid), [])?;
+        data.collections.cleared(uid);
+    }
+    clear_dropped_fields(&data)?;
+    delete_old_changes(&data)?;
+    busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
+    compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
+    release_memory_if_full(&data, &mut schedule.released)?;
+    Ok(busy)
+}
+
+/// Frees memory that would otherwise keep a full node full. The store holds what was written during a backup or the transfer of a
+/// snapshot until further writes come, and a full node refuses those. The allocator holds what deleted collections have freed.
+fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
+    let (memory, disk) = (&data.config.memory, &data.config.disk_space);
+    if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {
+        *last = Instant::now();
+        data.table.release_old_versions()?;
+        omma_encoder::return_free_memory();
+    }
+    Ok(())
+}
+
+/// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.
+fn rebuild_and_checkpoint(
+    state: &Inner,
+    data: &Arc<ReplicaData>,
+    collection: &Indexes,
+    schedule: &mut Schedule,
+    is_busy: bool,
+) -> Result<(), StateError> {
+    for vector in collection.all_vectors().iter().filter(|vector| vector.index.needs_rebuild()) {
+        let bytes = vector.index.rebuild_bytes();
+        let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_REBUILD.try_lock());
+        let memory = data.config.memory.check_for_work(bytes);
+        if matches!(turn, Some(None)) || schedule.waits("rebuilds", state.group, memory) {
+            continue;
+        }
+        // It may take minutes. A stopped replica, an installed snapshot and what is dropped need none.
+        let is_needed = || {
+            let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
+            schedule.stopped.try_recv() == Err(TryRecvError::Empty)
+                && Arc::ptr_eq(data, &state.data())
+                && data.collections.live(collection.uid).is_some_and(has_vector)
+        };
+        if !is_needed() || !graphs::rebuild(data, collection, &vector.index, is_needed)? {
+            return Ok(());
+        }
+    }
+    let stats = collection.stats();
+    // Images that are not checked yet would all be checked again after a restart.
+    let is_idle = !is_busy && stats.unindexed == 0 && schedule.last_applied.1.elapsed() >= IDLE_TIME;
+    if !checkpoint::is_due(*collection.covered.lock(), stats.graph, is_idle) {
+        return Ok(());
+    }
+    // A graph takes more memory than disk space.
+    let disk_space = data.config.disk_space.check_for_file(collection.memory_bytes()).map_err(|why| why.to_string());
+    let bytes = collection.checkpoint_bytes();
+    let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_CHECKPOINT.try_lock());
+    let memory = data.config.memory.check_for_work(bytes).map_err(|why| why.to_string());
+    if matches!(turn, Some(None)) || schedule.waits("checkpoints", state.group, disk_space.and(memory)) {
+        return Ok(());
+    }
+    graphs::write_checkpoint(state, data, collection)
+}
+
+/// Removes the values of dropped fields, and the checkpoints that have their graphs.
+fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
+    for entry in data.table.prefix(keys::DROPPED_FIELDS) {
+        let marker = entry?.0;
+        let (uid, field) = keys::open_dropped_field(&marker)?;
+        // Waits until the entries that dropped it are applied to the indexes, too.
+        drop(data.apply_lock.lock());
+        for prefix in keys::field_contents(uid, field) {
+            data.table.remove_prefix(&prefix)?;
+        }
+        if let Some(collection) = data.collections.live(uid) {
+            graphs::outdate_checkpoint(data, &collection)?;
+        }
+        data.table.remove(marker)?;
+    }
+    Ok(())
+}
+
+/// Removes the records of changes during slot moves that have ended. Move ids grow.
+fn delete_old_changes(data: &ReplicaData) -> Result<(), StateError> {
+    let slots = data.slots();
+    let first_needed = slots.current_move.as_ref().map_or(slots.last_move_id + 1, |m| m.move_id);
+    let mut batch = Batch::default();
+    for entry in data.table.range(keys::MOVING_CHANGES.to_vec()..keys::moving_changes(first_needed)).take(BATCH_SIZE) {
+        batch.remove(entry?.0);
+    }
+    Ok(data.table.apply(batch)?)
+}

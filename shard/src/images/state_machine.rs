@@ -1,0 +1,32 @@
+//! Connects the images to their Raft group.
+
+use bytes::Bytes;
+
+use super::ImageState;
+use super::apply::apply;
+use super::store::documents::payload;
+use super::store::keys;
+use super::transfer::snapshot;
+use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
+
+impl StateMachine for ImageState {
+    fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
+        payload(&self.data().table, keys::RAFT, "Raft's state")
+    }
+
+    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
+        apply(&self.data(), &entries, &raft)
+    }
+
+    fn flush(&self) -> Result<(), StateError> {
+        Ok(self.inner.store.flush()?)
+    }
+
+    fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
+        Ok((self.raft_state()?.unwrap_or_default(), snapshot::read(&self.data())))
+    }
+
+    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+        self.inner.install(|table, progress| snapshot::write(table, &raft, chunks, progress))
+    }
+}

@@ -1,0 +1,128 @@
+//! Schemas, commands and queries for tests of the state machine.
+
+use bytes::Bytes;
+use omma_common::embeddings::Embeddings;
+use omma_common::file_attributes::Attributes;
+use omma_common::ids::FieldId;
+use omma_common::plan;
+use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED};
+use omma_common::schema::{source, stored, values};
+use omma_common::vector::to_bytes;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{
+    DeleteRecords, GroupHit, GroupQuery, GroupRequestHeader, PutMode, PutRecord, PutRecords, StoredSchema,
+};
+use omma_proto::v1::{Field, FieldKind, Filter, VectorSpace};
+
+use super::{DIMENSION, UID};
+use crate::group::state_machine::StateError;
+use crate::images::ImageState;
+use crate::search::{Reading, answer};
+
+/// The field of a model. Most tests have no other.
+pub(crate) const FIRST: FieldId = LAST_RESERVED + 1;
+/// The field of another model.
+pub(crate) const SECOND: FieldId = FIRST + 1;
+/// The field whose embeddings callers send.
+pub(crate) const SUPPLIED: FieldId = FIRST + 2;
+/// The regions of [`FIRST`].
+pub(crate) const PARTS: FieldId = FIRST + 3;
+/// A number that is computed from the picture. Filters call it `sharpness`.
+pub(crate) const SHARPNESS: FieldId = FIRST + 4;
+
+fn field(id: FieldId, dimension: usize) -> Field {
+    let (name, kind, source, input) = match id {
+        FIRST => ("first", FieldKind::Vector, source::MODEL, ""),
+        SECOND => ("second", FieldKind::Vector, source::MODEL, ""),
+        SUPPLIED => ("supplied", FieldKind::Vector, source::SUPPLIED, ""),
+        PARTS => ("parts", FieldKind::MultiVector, source::REGIONS, "first"),
+        SHARPNESS => ("sharpness", FieldKind::Number, "sharpness", ""),
+        _ => panic!("there is no field {id}"),
+    };
+    let vector_space =
+        (kind != FieldKind::Number).then(|| VectorSpace { id: name.into(), dimension: dimension as u32 });
+    let [name, source, input] = [name, source, input].map(str::to_owned);
+    Field { id, name, kind: kind.into(), source, input, vector_space, ..Field::default() }
+}
+
+/// A request for a collection that has the added fields `ids`, and has had those up to `last_field_id`.
+pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) -> GroupRequestHeader {
+    let fields = ids.iter().map(|id| field(*id, dimension)).collect();
+    GroupRequestHeader { collection_uid: UID, fields, last_field_id, ..GroupRequestHeader::default() }
+}
+
+/// The schema of a [`header`] with the usual dimension.
+pub(crate) fn schema(last_id: FieldId, ids: &[FieldId]) -> Option<StoredSchema> {
+    Some(stored::of(&header(DIMENSION, last_id, ids)))
+}
+
+/// The schema whose only added field is [`FIRST`].
+pub(crate) fn one_vector(dimension: usize) -> Option<StoredSchema> {
+    Some(stored::of(&header(dimension, FIRST, &[FIRST])))
+}
+
+/// The value of a field. It is not rounded, so that tests can compare scores exactly.
+pub(crate) fn embedding_value(embedding: &[f32]) -> Bytes {
+    prost::Message::encode_to_vec(&Embeddings::from(embedding.to_vec()).to_message(false)).into()
+}
+
+pub(crate) fn attributes_value(attributes: Attributes) -> Bytes {
+    values::of_attributes(attributes, Bytes::new())
+}
+
+/// An image without a picture, with an embedding in [`FIRST`].
+pub(crate) fn embedded(id: &str, embedding: &[f32]) -> PutRecord {
+    PutRecord { id: id.to_owned(), values: [(FIRST, embedding_value(embedding))].into(), ..PutRecord::default() }
+}
+
+pub(crate) fn with_value(mut record: PutRecord, field: FieldId, value: impl Into<Bytes>) -> PutRecord {
+    record.values.insert(field, value.into());
+    record
+}
+
+pub(crate) fn with_attributes(record: PutRecord, attributes: Attributes) -> PutRecord {
+    with_value(record, ATTRIBUTES, attributes_value(attributes))
+}
+
+/// Changes one value of a stored image.
+pub(crate) fn update(id: &str, field: FieldId, value: Bytes) -> PutRecord {
+    PutRecord { id: id.to_owned(), mode: PutMode::Update.into(), values: [(field, value)].into(), ..Default::default() }
+}
+
+pub(crate) fn put_in(schema: Option<StoredSchema>, records: Vec<PutRecord>) -> Command {
+    Command::Put(PutRecords { schema, records, ..PutRecords::default() })
+}
+
+pub(crate) fn delete(ids: Vec<String>) -> Command {
+    Command::Delete(DeleteRecords { ids, ..DeleteRecords::default() })
+}
+
+/// The query for the `k` images that are nearest by one field.
+pub(crate) fn nearest(field: FieldId, embedding: &[f32], k: usize) -> GroupQuery {
+    plan::single(plan::knn(field, to_bytes(embedding)), k)
+}
+
+impl ImageState {
+    /// The hits of a query, among the images that satisfy the text of a `filter`.
+    pub(crate) fn find(&self, query: GroupQuery, filter: Option<&str>) -> Result<Vec<GroupHit>, StateError> {
+        let filter = filter.map(|text| omma_common::filter::parse(text).unwrap()).or(query.filter);
+        Ok(answer(self, Reading { uid: UID, ..Reading::default() }, &GroupQuery { filter, ..query })?.hits)
+    }
+
+    /// The `k` images that are nearest by [`FIRST`].
+    pub(crate) fn search(&self, embedding: &[f32], k: usize) -> Result<Vec<GroupHit>, StateError> {
+        self.find(nearest(FIRST, embedding, k), None)
+    }
+
+    /// As [`ImageState::search`], among the images that satisfy `filter`. The hits bring their attributes.
+    pub(crate) fn search_where(&self, embedding: &[f32], k: usize, filter: Option<&Filter>) -> Vec<GroupHit> {
+        let query = GroupQuery { filter: filter.cloned(), ..nearest(FIRST, embedding, k) };
+        answer(self, Reading { uid: UID, fields: &[ATTRIBUTES], ..Reading::default() }, &query).unwrap().hits
+    }
+
+    /// What an image has in [`FIRST`]; `None` if there is no such image.
+    pub(crate) fn embedding_of(&self, id: &str) -> Option<Vec<f32>> {
+        let image = self.get(UID, id, &[FIRST]).unwrap()?;
+        Some(values::whole_embedding(&image.values, FIRST).unwrap())
+    }
+}

@@ -1,0 +1,187 @@
+//! Backups: the images of a collection at one applied index, with the fields of that moment.
+
+use std::collections::BTreeMap;
+
+use omma_common::schema::Schema;
+use omma_common::schema::image::timestamp;
+use omma_proto::internal::v1::{BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupResponse, StoredRecord};
+use omma_proto::v1::{BackupImage, BackupValue};
+use prost::Message;
+
+use crate::group::state_machine::StateError;
+use crate::images::replica::backups::BackupSnapshot;
+use crate::images::replica::published::Moment;
+use crate::images::state::ImageState;
+use crate::images::store::documents::Images;
+use crate::images::{Document, schema_of};
+
+impl ImageState {
+    /// Takes a backup snapshot of the fields that a header has. The caller adds the node id. Fails if the group knows of a later
+    /// change of the fields.
+    pub fn backup_snapshot(&self, header: &GroupRequestHeader) -> Result<BeginGroupBackupResponse, StateError> {
+        let Moment { applied: applied_index, table, collection, .. } = self.data().moment(header.collection_uid)?;
+        let (names, own): (BTreeMap<_, _>, _) =
+            (Schema::from(header).all().map(|field| (field.id, field.name.clone())).collect(), schema_of(&collection));
+        if own.last_id > header.last_field_id
+            || names.keys().any(|id| *id <= own.last_id && !own.fields.contains_key(id))
+        {
+            return Err(StateError::FieldDropped);
+        }
+        let image_count = collection.image_count;
+        let backup_id = self.inner.backups.open(BackupSnapshot { table, collection, names })?;
+        Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index, image_count })
+    }
+
+    /// Reads the documents after `after`, in order: about `budget` bytes, but at least one if any is left.
+    pub fn read_group_backup(
+        &self,
+        id: u64,
+        uid: u64,
+        after: u64,
+        budget: usize,
+    ) -> Result<ReadGroupBackupResponse, StateError> {
+        // A deleted collection can no longer be read.
+        self.data().moment(uid)?;
+        let BackupSnapshot { table, collection, names } = &*self.inner.backups.get(id, uid)?;
+        let (mut page, mut bytes) = (ReadGroupBackupResponse::default(), 0);
+        for document in
+            (Images { table, collection }).scan(after.saturating_add(1), &Vec::from_iter(names.keys().copied()))
+        {
+            let Document { doc, record: StoredRecord { id, content_digest, create_micros }, values, .. } = document?;
+            let values =
+                values.into_iter().map(|(field, value)| BackupValue { field: names[&field].clone(), value }).collect();
+            let image = BackupImage {
+                id,
+                content_digest: content_digest.into(),
+                create_time: Some(timestamp(create_micros)),
+                values,
+            };
+            bytes += image.encoded_len();
+            if bytes > budget && !page.images.is_empty() {
+                return Ok(page);
+            }
+            page.images.push(image);
+            page.last_doc = doc;
+        }
+        self.inner.backups.finish(id);
+        Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use omma_proto::internal::v1::DeleteRecords;
+    use omma_proto::internal::v1::image_command::Command;
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+    use crate::images::replica::backups::MAX_SNAPSHOTS;
+    use crate::images::tests::support::{FIRST, embedded, header, one_vector, put_in};
+    use crate::images::tests::{DIMENSION, UID, apply, open, seed, unit};
+
+    fn put(rng: &mut StdRng, n: u64) -> Command {
+        put_in(one_vector(DIMENSION), vec![embedded(&format!("i{n}"), &unit(rng))])
+    }
+
+    fn begin(state: &ImageState) -> Result<BeginGroupBackupResponse, StateError> {
+        state.backup_snapshot(&header(DIMENSION, FIRST, &[FIRST]))
+    }
+
+    fn read_all(
+        state: &ImageState,
+        taken: &BeginGroupBackupResponse,
+        budget: usize,
+    ) -> Result<Vec<BackupImage>, StateError> {
+        let (mut all, mut after) = (Vec::new(), 0);
+        loop {
+            let page = state.read_group_backup(taken.backup_id, UID, after, budget)?;
+            after = page.last_doc;
+            all.extend(page.images);
+            if after == 0 {
+                return Ok(all);
+            }
+        }
+    }
+
+    fn sorted(mut images: Vec<BackupImage>) -> Vec<BackupImage> {
+        images.sort_by(|a, b| a.id.cmp(&b.id));
+        images
+    }
+
+    #[test]
+    fn a_snapshot_stays_the_same_while_everything_changes() {
+        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let state = open(&dir);
+        (1..400).for_each(|i| apply_one(&state, i, put(&mut rng, i % 300)));
+        let before = sorted(read_all(&state, &begin(&state).unwrap(), 1 << 20).unwrap());
+        let backup_snapshot = begin(&state).unwrap();
+        assert_eq!((backup_snapshot.applied_index, backup_snapshot.image_count, before.len()), (399, 300, 300));
+        assert!(before.iter().all(|image| image.values.iter().map(|value| &value.field).eq(["first"])));
+        let stop = AtomicBool::new(false);
+        std::thread::scope(|threads| {
+            threads.spawn(|| {
+                for i in 400.. {
+                    if stop.load(Ordering::Relaxed) {
+                        break;
+                    }
+                    let n = rng.random_range(0..350);
+                    match rng.random_bool(0.5) {
+                        true => apply_one(&state, i, put(&mut rng, n)),
+                        false => {
+                            let ids = vec![format!("i{n}")];
+                            apply_one(&state, i, Command::Delete(DeleteRecords { ids, ..Default::default() }));
+                        }
+                    }
+                }
+            });
+            for _ in 0..20 {
+                // Small pages, so that most changes fall between them.
+                let again = begin(&state).unwrap();
+                let all = read_all(&state, &again, 400).unwrap();
+                assert_eq!(all.len() as u64, again.image_count, "at {}", again.applied_index);
+            }
+            let first = sorted(read_all(&state, &backup_snapshot, 400).unwrap());
+            stop.store(true, Ordering::Relaxed);
+            assert!(first == before, "the snapshot has changed");
+        });
+    }
+
+    fn apply_one(state: &ImageState, index: u64, command: Command) {
+        apply(state, index, command);
+    }
+
+    #[test]
+    fn finished_snapshots_make_room_and_others_stay() {
+        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let state = open(&dir);
+        apply(&state, 1, put(&mut rng, 1));
+        let unread = begin(&state).unwrap();
+        for _ in 0..2 * MAX_SNAPSHOTS {
+            let snapshot = begin(&state).unwrap();
+            // The second time is a retry.
+            assert_eq!(read_all(&state, &snapshot, 10).unwrap(), read_all(&state, &snapshot, 10).unwrap());
+        }
+        assert_eq!(read_all(&state, &unread, 10).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn snapshots_are_limited_and_expire() {
+        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let state = open(&dir);
+        apply(&state, 1, put(&mut rng, 1));
+        let backup_snapshots: Vec<_> = (0..MAX_SNAPSHOTS / 2).map(|_| begin(&state).unwrap()).collect();
+        assert!(matches!(begin(&state), Err(StateError::TooManyBackups(MAX_SNAPSHOTS))));
+        let of_another = state.read_group_backup(backup_snapshots[0].backup_id, UID + 1, 0, 1);
+        assert!(matches!(of_another, Err(StateError::BackupExpired)));
+        apply(&state, 2, Command::Delete(DeleteRecords { ids: vec!["i1".into()], ..Default::default() }));
+        assert_eq!(read_all(&state, &backup_snapshots[1], 10).unwrap().len(), 1);
+        state.inner.backups.let_all_expire();
+        assert_eq!(begin(&state).unwrap().image_count, 0);
+        assert!(matches!(read_all(&state, &backup_snapshots[0], 10), Err(StateError::BackupExpired)));
+        apply(&state, 3, Command::Drop(omma_proto::internal::v1::DropRecords {}));
+        assert!(matches!(begin(&state), Err(StateError::Dropped)));
+    }
+}

@@ -1,0 +1,135 @@
+//! The step of a job that backfills a field: its source computes the values of some images, and one command stores them.
+//!
+//! Each value names its document, so that an image with another picture by now does not get it. The new document of such an
+//! image lies beyond the cursor.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+use omma_common::ids::FieldId;
+use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
+use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::values::Values;
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader};
+use tonic::Code;
+
+use super::{STEP_TIME, Step};
+use crate::features::deriver::Draft;
+use crate::features::deriver_of;
+use crate::group::state_machine::StateError;
+use crate::images::{DocId, Document, Scan, Scanned, schema_of};
+use crate::node::{Node, blocking};
+use crate::runtime::cores;
+
+/// Most images of a step.
+const MAX_IMAGES: usize = 512;
+/// Most numbers in the embeddings of a step, even if each picture has all the regions that it can have: half of a message.
+const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
+/// Pictures in flight for each node with a GPU, which needs full batches.
+const IN_FLIGHT_ON_GPU: usize = 32;
+/// Time limit for one image. It only gets the processor time that requests leave.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Step<'_> {
+    pub(super) async fn backfill(&mut self, id: FieldId) -> Result<(), ApiError> {
+        let (uid, header) = (self.uid, self.node.header_of(self.uid)?);
+        let field = Schema::from(&header).get(id).ok_or(StateError::FieldDropped)?;
+        if self.shard.state.collection(uid).is_none_or(|stored| schema_of(&stored).last_id < id) {
+            self.shard.announce_schema(&header).await?;
+        }
+        self.begin_read().await?;
+        let (state, scan) = (self.shard.state.clone(), self.next_scan(field));
+        let (Scanned { documents, passed_over, cursor, is_end, .. }, total) = blocking(move || {
+            let snapshot = state.snapshot_of(uid)?;
+            let found = snapshot.scan(&scan)?;
+            let total = snapshot.missing(id, &scan.slots, found.is_end)?;
+            Ok::<_, StateError>((found, total))
+        })
+        .await?;
+        let (count, mut unusable) = (documents.len() as u64, 0);
+        if count > 0 {
+            // These hold if the step fails.
+            (self.part.finished, self.part.remaining_count) = (false, total.saturating_sub(self.part.skipped_count));
+            self.node.check_can_store(self.shard, uid, Deadline::after(Duration::ZERO)).await?;
+            unusable = self.compute_and_store(&header, field, documents).await?;
+        }
+        let left = total.saturating_sub(count) + unusable;
+        let part = &mut *self.part;
+        part.skipped_count = if is_end { left } else { left.min(part.skipped_count + passed_over + unusable) };
+        // An image that was replaced meanwhile may lack the field again. Only a further step can tell.
+        let is_certain = self.done_count + unusable == count;
+        (part.cursor, part.finished, part.remaining_count) = (cursor, is_end && is_certain, left - part.skipped_count);
+        Ok(())
+    }
+
+    fn next_scan(&self, field: FieldView) -> Scan {
+        let in_step_time = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
+        let that_fit = MAX_IMAGES.min(MAX_NUMBERS / (field.dimension().max(1) * (MAX_REGIONS + 1)));
+        Scan {
+            lacking: field.id,
+            needed: Some(field.computed_from().map_or(THUMBNAIL, |input| input.id)),
+            fields: vec![FILE],
+            cursor: self.part.cursor,
+            last_doc: DocId::MAX,
+            slots: self.slots.clone(),
+            // The first step only counts, so that people see at once how much there is to do.
+            most: self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight()).min(that_fit)),
+        }
+    }
+
+    /// How many pictures keep all nodes busy, if they are like this one.
+    fn in_flight(&self) -> usize {
+        let is_cpu = self.node.encoder.default_model().info().device == "cpu";
+        self.node.metadata.current().nodes.len().max(1) * if is_cpu { 2 * cores() } else { IN_FLIGHT_ON_GPU }
+    }
+
+    /// Stores the values that can be computed. Returns the number of unusable images, or the first other error.
+    async fn compute_and_store(
+        &mut self,
+        header: &GroupRequestHeader,
+        field: FieldView<'_>,
+        documents: Vec<Document>,
+    ) -> Result<u64, ApiError> {
+        let (node, turn) = (self.node, self.turns.backfills.acquire().await);
+        // All end by the same deadline, so that the step does.
+        let deadline = Deadline::after(TIMEOUT);
+        let calls: Vec<_> =
+            documents.into_iter().map(|document| compute(node, header.into(), field, document, deadline)).collect();
+        let computed: Vec<_> = futures::stream::iter(calls).buffer_unordered(self.in_flight()).collect().await;
+        drop(turn);
+        let (mut values, mut unusable, mut failure) = (Vec::new(), 0, None);
+        for result in computed {
+            match result {
+                Ok(value) => values.push(value),
+                Err(error) if error.reason.code() == Code::InvalidArgument => unusable += 1,
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        values.sort_unstable_by_key(|value| value.doc);
+        self.done_count = self.set_values(field.id, header, values).await?;
+        failure.map_or(Ok(unusable), Err)
+    }
+}
+
+/// A document's value of a field, and those of the fields whose input that is.
+async fn compute(
+    node: &Node,
+    schema: Schema<'_>,
+    field: FieldView<'_>,
+    document: Document,
+    deadline: Deadline,
+) -> Result<ComputedValue, ApiError> {
+    let input_version = field.computed_from().and_then(|input| document.versions.get(&input.id)).copied().unwrap_or(0);
+    let (mut draft, mut computed) = (Draft::new(node, None, deadline, document.values), Values::new());
+    for own in Vec::from_iter(schema.added().filter(|other| other.id == field.id || other.base().id == field.id)) {
+        let Some(deriver) = deriver_of(own)? else { continue };
+        let value = deriver.derive(own, &draft).await?;
+        draft.values.insert(own.id, value.clone());
+        computed.insert(own.id, value);
+    }
+    let value = computed.remove(&field.id).unwrap_or_default();
+    Ok(ComputedValue { doc: document.doc, value, input_version, dependents: computed })
+}

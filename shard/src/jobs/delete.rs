@@ -1,0 +1,55 @@
+//! The step of a job that deletes by filter. It needs no cursor: what is deleted no longer matches.
+
+use std::time::{Duration, Instant};
+
+use omma_common::deadline::Deadline;
+use omma_common::duplicates::stand_ins::asks_for_hidden;
+use omma_common::error::ApiError;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::v1::Filter;
+
+use super::{PROPOSAL_TIMEOUT, STEP_TIME, Step};
+use crate::images::MAX_DELETES;
+use crate::node::blocking;
+use crate::node::remote::{Purpose, RemoteCollection};
+
+const STAND_INS_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Step<'_> {
+    pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
+        let (uid, filter, step_begun) = (self.uid, &self.resolved(filter).await?, Instant::now());
+        while step_begun.elapsed() < STEP_TIME {
+            let begun = Instant::now();
+            self.begin_read().await?;
+            let (state, filter, slots) = (self.shard.state.clone(), filter.clone(), self.slots.clone());
+            let found = blocking(move || state.matching(uid, &filter, &slots)).await?;
+            let (count, mut deleted) = (found.ids.len(), 0);
+            if count > 0 {
+                let deadline = Deadline::after(PROPOSAL_TIMEOUT);
+                let (outcome, index) = self.shard.propose("", uid, Command::Delete(found), deadline).await?;
+                (deleted, self.part.applied_index) = (outcome.deleted_count as usize, index);
+                self.done_count += deleted as u64;
+            }
+            // An image that has changed meanwhile is kept, but may still match.
+            if count < MAX_DELETES && deleted == count {
+                (self.part.finished, self.part.remaining_count) = (true, 0);
+                return Ok(());
+            }
+            // Requests get the group for at least half of the time.
+            tokio::time::sleep(begun.elapsed().min(STEP_TIME)).await;
+        }
+        let (state, filter, slots) = (self.shard.state.clone(), filter.clone(), self.slots.clone());
+        let remaining = blocking(move || state.count(uid, Some(&filter), &[], Some(&slots))).await?;
+        (self.part.finished, self.part.remaining_count) = (false, remaining.image_count);
+        Ok(())
+    }
+
+    /// `filter` as it is meant now. An image that is only marked as hidden may be the last one with its picture.
+    async fn resolved(&self, filter: &Filter) -> Result<Filter, ApiError> {
+        if !asks_for_hidden(filter) {
+            return Ok(filter.clone());
+        }
+        let (header, deadline) = (self.node.header_of(self.uid)?, Deadline::after(STAND_INS_TIMEOUT));
+        Ok(RemoteCollection::new(self.node, header, Purpose::Job, deadline).vacancies().await?.resolve(filter.clone()))
+    }
+}

@@ -1,0 +1,104 @@
+//! Proposes commands on images.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::stored;
+use omma_proto::internal::v1::image_command::Command;
+use omma_proto::internal::v1::{GroupRequestHeader, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords};
+use prost::Message;
+
+use super::LocalReplica;
+use crate::group::state_machine::StateError;
+use crate::images::command;
+
+/// The time by this machine's clock, in microseconds since 1970. Only leaders use it: applying a command must not depend on
+/// a clock.
+pub(crate) fn now_micros() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
+}
+
+/// The command of a request with this header.
+pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
+    ImageCommand { request_scope: header.request_scope, ..command::new(request_id, header.collection_uid, command) }
+}
+
+/// The put of `records` that makes no events.
+pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> PutRecords {
+    let (schema, expiry_attribute) = (Some(stored::of(header)), header.expiry_attribute.clone());
+    PutRecords {
+        schema,
+        records,
+        put_micros: now_micros(),
+        expiry_attribute,
+        last_subscription_id: None,
+        group_id: header.group_id,
+    }
+}
+
+impl LocalReplica {
+    /// Proposes a command on the images of a collection. Returns its outcome and its log index.
+    pub(crate) async fn propose(
+        &self,
+        request_id: &str,
+        uid: u64,
+        command: Command,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        self.propose_command(command::new(request_id, uid, command), deadline).await
+    }
+
+    pub(crate) async fn propose_command(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let uid = command.collection_uid;
+        self.try_propose(command, deadline).await?.ok_or_else(|| refusal(ImageRefusal::Raced, uid))
+    }
+
+    /// As [`LocalReplica::propose_command`]. `None` if the command relies on values that have changed: read them again.
+    pub(crate) async fn try_propose(
+        &self,
+        command: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
+        let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
+        drop(command);
+        let proposed = self.replica.propose(bytes.into(), deadline).await?;
+        let outcome = command::decode_outcome(&proposed.outcome);
+        match outcome.refusal() {
+            ImageRefusal::Unspecified => Ok(Some((outcome, proposed.index))),
+            ImageRefusal::Raced => Ok(None),
+            why => Err(refusal(why, uid)),
+        }
+    }
+}
+
+/// A command was refused and had no effect.
+pub(crate) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
+    match why {
+        ImageRefusal::CollectionDropped => {
+            ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with("uid", uid)
+        }
+        ImageRefusal::Dimension => ApiError::new(
+            Reason::InvalidEmbedding,
+            format!("collection {uid} has embeddings of another dimension; refresh the collection"),
+        ),
+        ImageRefusal::RequestIdReused => {
+            ApiError::field("request_id", "was used before, for another write: use a new one for each write")
+        }
+        ImageRefusal::StaleSchema => {
+            ApiError::new(Reason::SchemaChanged, format!("collection {uid} has got another field just now: try again"))
+        }
+        ImageRefusal::SlotsMoved => StateError::SlotsMoved.into(),
+        ImageRefusal::OutOfStep => {
+            ApiError::new(Reason::MembersChanged, "the move of slots is at another step than the request expects")
+        }
+        ImageRefusal::Raced | ImageRefusal::Invalid | ImageRefusal::Unspecified => {
+            ApiError::new(Reason::Internal, "a replicated command was not understood")
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Limits the hits for each value of an attribute.
+
+use std::borrow::Cow;
+
+use omma_common::attribute_keys::value_key;
+use omma_common::filter::is_in;
+use omma_common::plan::Collapser;
+use omma_proto::internal::v1::Collapse;
+
+use super::retrieve::{Candidate, Search, sort};
+use crate::group::state_machine::StateError;
+
+impl Search<'_> {
+    /// As [`Search::best`], with at most `max_hits` for each value. Hits with several values do not count towards that: see
+    /// [`Collapser::try_admit_partial`]. Once a value has all its hits, the search goes on without it, so that many images of one
+    /// value cannot push out the others.
+    pub(super) fn collapsed(&self, Collapse { attribute, max_hits }: &Collapse) -> Result<Vec<Candidate>, StateError> {
+        let (mut scope, mut values, mut kept) =
+            (Cow::Borrowed(&self.selected.scope), Collapser::new(*max_hits as usize), Vec::new());
+        loop {
+            let found = self.best(&scope)?;
+            let (seen, mut full) = (Vec::from_iter(found.iter().map(|candidate| candidate.doc)), Vec::new());
+            for candidate in found {
+                let collapsed_by = self.snapshot.attributes(candidate.doc)?.remove(attribute);
+                let is_admitted = values.try_admit_partial(collapsed_by.as_ref());
+                full.extend(values.full_among(collapsed_by.as_ref()));
+                kept.extend(is_admitted.then_some(Candidate { collapsed_by, ..candidate }));
+            }
+            if seen.len() < self.limit || kept.len() >= self.limit {
+                sort(&mut kept);
+                kept.truncate(self.limit);
+                return Ok(kept);
+            }
+            if let Cow::Borrowed(_) = scope {
+                scope = Cow::Owned(self.selected.narrowable());
+            }
+            full.sort_by_cached_key(value_key);
+            full.dedup();
+            if let Some(allowed) = &mut scope.to_mut().allowed {
+                allowed.remove_keys(seen.into_iter());
+                // An image that has got a full value since the snapshot is left out, as it would be a moment later.
+                self.snapshot
+                    .select_now(&is_in(attribute, full))
+                    .iter()
+                    .for_each(|of_full| allowed.remove_all(of_full));
+            }
+        }
+    }
+}
