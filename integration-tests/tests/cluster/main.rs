@@ -51,6 +51,7 @@ mod seams;
 mod security;
 mod serve;
 mod settings;
+mod sharpness;
 mod slots;
 mod storms;
 mod subscriptions;

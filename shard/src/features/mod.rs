@@ -9,6 +9,7 @@ mod file;
 pub(crate) mod on_write;
 pub(crate) mod projection;
 mod regions;
+mod sharpness;
 mod thumbnail;
 
 use omma_common::error::{ApiError, Reason};
@@ -25,6 +26,7 @@ const SOURCES: &[Source] = &[
     file::SOURCE,
     projection::SOURCE,
     regions::SOURCE,
+    sharpness::SOURCE,
     thumbnail::SOURCE,
 ];
 

@@ -1,0 +1,67 @@
+//! The field `sharpness`: backfilled and put, in filters and orders, over REST, and after a restore.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use image::RgbImage;
+use image::imageops::blur;
+use omma_client::{ListOptions, Omma, filter, image_from_picture};
+use omma_integration_tests::admin;
+use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::pictures::{png, scene};
+use omma_integration_tests::ports::free_port;
+use omma_proto::v1::{Field, ImageOrder, JobState};
+use serde_json::Value;
+
+use crate::backup::Backups;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+async fn put(cluster: &Cluster, collection: &str, id: &str, picture: &RgbImage) -> Result<()> {
+    cluster.client()?.store(collection, vec![image_from_picture(id, png(picture)?)], PATIENCE).await?;
+    Ok(())
+}
+
+/// The ids of the images that satisfy `condition`, the sharpest first.
+async fn ranked(omma: &Omma, collection: &str, condition: &str) -> Result<Vec<String>> {
+    let order = Some(ImageOrder { attribute: "sharpness".into(), descending: true, ..Default::default() });
+    let options = ListOptions { filter: Some(filter::parse(condition)?), order, ..Default::default() };
+    Ok(omma.list_images(collection, &options, "").await?.images.into_iter().map(|image| image.id).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<()> {
+    let http = format!("127.0.0.1:{}", free_port()?);
+    let cluster = Cluster::start(ClusterOptions::single("sharpness").coordinator_flags(&["--http", &http])).await?;
+    let (omma, sharp) = (Omma::connect(cluster.address()?).await?, scene(1));
+    omma.create_collection("photos", None).await?;
+    put(&cluster, "photos", "sharp", &sharp).await?;
+    put(&cluster, "photos", "blurred", &blur(&sharp, 5.0)).await?;
+
+    let added = omma.add_field("photos", Field { source: "sharpness".into(), ..Field::default() }).await?;
+    let job = cluster.client()?.wait_for_job(added.job_id, PATIENCE).await?;
+    ensure!(job.state() == JobState::Done, "{job:?}");
+    put(&cluster, "photos", "soft", &blur(&sharp, 1.0)).await?;
+    put(&cluster, "photos", "dot", &RgbImage::new(1, 1)).await?;
+    assert_eq!(ranked(&omma, "photos", "sharpness >= 0").await?, ["sharp", "soft", "blurred", "dot"]);
+    assert_eq!(ranked(&omma, "photos", "sharpness < 0.5").await?, ["blurred", "dot"]);
+
+    let over_rest = async |collection: &str| -> Result<Vec<Option<f64>>> {
+        let path = format!("/v1/collections/{collection}/images?filter=sharpness%3E0&order_by=sharpness");
+        let (status, body) = admin::get(&http, &path).await?;
+        ensure!(status == 200, "{body}");
+        let page: Value = serde_json::from_str(&body)?;
+        Ok(page["images"].as_array().into_iter().flatten().map(|image| image["fields"]["sharpness"].as_f64()).collect())
+    };
+    let values = over_rest("photos").await?;
+    ensure!(matches!(values[..], [Some(a), Some(b), Some(c)] if a < b && b < c && c <= 1.0), "{values:?}");
+
+    let folder = tempfile::tempdir()?;
+    let backups = Backups::in_folder(folder.path());
+    backups.succeed(&cluster, &["backup", "photos", "--to", &backups.place("one")?]).await?;
+    backups.succeed(&cluster, &["restore", "--from", &backups.place("one")?, "--as", "again"]).await?;
+    assert_eq!(over_rest("again").await?, values);
+    put(&cluster, "again", "later", &sharp).await?;
+    ensure!(over_rest("again").await?[2..] == [values[2]; 2], "a put and the backfill differ");
+    Ok(())
+}
