@@ -11,7 +11,7 @@ pub struct InvalidVector(pub(crate) String);
 pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
     if vector.len() != dimension {
         let actual = vector.len();
-        return Err(InvalidVector(format!("has {actual} numbers; the collection's dimension is {dimension}")));
+        return Err(InvalidVector(format!("has {actual} numbers; the field's dimension is {dimension}")));
     }
     if let Some(at) = vector.iter().position(|x| !x.is_finite()) {
         return Err(InvalidVector(format!("has {} at position {at}; every number must be finite", vector[at])));
@@ -72,7 +72,7 @@ mod tests {
             (&mut [0.0, 0.0][..], "has length 0; a vector without a direction"),
             (&mut [1.0, f32::NAN][..], "has NaN at position 1"),
             (&mut [f32::INFINITY, 0.0][..], "has inf at position 0"),
-            (&mut [1.0][..], "has 1 numbers; the collection's dimension is 2"),
+            (&mut [1.0][..], "has 1 numbers; the field's dimension is 2"),
         ] {
             let error = normalise(vector, 2).unwrap_err().to_string();
             assert!(error.starts_with(problem), "{error}");

@@ -151,7 +151,7 @@ requests! {
         Write prepare_model(PrepareModelRequest) -> PrepareModelResponse;
         Read project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse;
         Read read_projection(ReadProjectionRequest) -> ReadProjectionResponse;
-        Write announce_subscription(AnnounceSubscriptionRequest.header) -> AnnounceSubscriptionResponse;
+        Write announce(AnnounceRequest.header) -> AnnounceResponse;
         Lookup list_group_events(ListGroupEventsRequest.header) -> ListGroupEventsResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;
     }

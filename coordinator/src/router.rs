@@ -190,6 +190,7 @@ pub(crate) trait ScatterRequest: NodeRequest {
 macro_rules! scatter_requests {
     ($($request:ty),*) => {
         $(impl ScatterRequest for $request {
+            #[allow(clippy::needless_update, reason = "one request has nothing else")]
             fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self {
                 Self {
                     header: Some(reader.collection.header(group.group_id)),

@@ -70,7 +70,7 @@ pub(super) fn tell_of_lost_models(saved: &Collection, restored: &Collection) {
         if was.is_vector() && was.has_model() && !is.has_model() {
             note(format!(
                 "omma: the cluster has no model for the field {} of {}, so that takes only embeddings, and neither \
-                 pictures nor words. `omma collection add-model` adds a model that does",
+                 pictures nor words. To get the model back, restore again without --without-models",
                 is.name, restored.name
             ));
         }

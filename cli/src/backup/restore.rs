@@ -98,7 +98,7 @@ async fn collection(
         _ => format!("{restored}; {} of them have expired.", thousands(expired)),
     };
     for (field, job) in &jobs {
-        text += &format!("\n{field} had not seen all of them: job {job} fills it. See `omma jobs`.");
+        text += &format!("\n{field} had not seen all of them: job {job} backfills it. See `omma jobs`.");
     }
     let (images, job_ids): (_, Vec<_>) = (manifest.images, jobs.iter().map(|(_, job)| job).collect());
     let json = json!({ "collection": name, "images": images, "expired": expired, "digest": manifest.digest, "job_ids": job_ids });

@@ -1,5 +1,6 @@
 //! `omma get`: shows stored images.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -51,7 +52,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
     let missing: Vec<&String> = args.ids.iter().filter(|id| !images.iter().any(|i| i.id == **id)).collect();
     context.output.result(
         || json!({ "images": images, "missing": missing }),
-        || if images.is_empty() { String::new() } else { table(&images) + &of_files(&images) + &of_fields(&images) },
+        || if images.is_empty() { String::new() } else { table(&images) + &of_files(&images) },
     )?;
     for Image { id, .. } in images.iter().filter(|image| image.needs_picture) {
         note(format!("omma: a model has not seen {id:?}, which has no thumbnail: index its picture again"));
@@ -60,12 +61,6 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         note(format!("omma: there is no image {id:?} in {}", args.within.collection));
     }
     if missing.is_empty() { Ok(()) } else { Err(CliError::Some(missing.len())) }
-}
-
-/// A line for each image that has values of scalar fields.
-fn of_fields(images: &[Image]) -> String {
-    let known = images.iter().filter(|image| !image.fields.is_empty());
-    known.map(|image| format!("\nOmma has computed for {}: {}", image.id, json!(image.fields))).collect()
 }
 
 /// A line for each image whose file knows something.
@@ -81,7 +76,8 @@ pub(super) fn table(images: &[Image]) -> String {
             [] => "(put as an embedding)".to_owned(),
             digest => hex(&digest[..digest.len().min(8)]) + "…",
         };
-        table.row([image.id.clone(), digest, json!(image.attributes).to_string()]);
+        let known = BTreeMap::from_iter(image.fields.iter().chain(&image.attributes));
+        table.row([image.id.clone(), digest, json!(known).to_string()]);
     }
     table.render()
 }

@@ -72,7 +72,7 @@ fn table(jobs: &[Job]) -> String {
             job_id.to_string(),
             collection.clone(),
             match job.kind() {
-                JobKind::Backfill => format!("fill {field}"),
+                JobKind::Backfill => format!("backfill {field}"),
                 JobKind::FindDuplicates => "find duplicates".into(),
                 _ => "delete by filter".into(),
             },

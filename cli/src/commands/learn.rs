@@ -71,7 +71,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     let last = match learned.job_id {
         0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
         0 => "Nothing was added.".to_owned(),
-        id if args.no_wait => format!("Job {id} fills {}. `omma jobs wait {id}` follows it.", learned.field),
+        id if args.no_wait => format!("Job {id} backfills {}. `omma jobs wait {id}` follows it.", learned.field),
         id => outcome(&omma, &follow(&omma, id).await?).await?,
     };
     context.output.result(|| json!(learned), || last)

@@ -311,7 +311,7 @@ pub(crate) fn where_time_went(t: &SearchTimings) -> String {
 pub(super) fn missing(counts: &BTreeMap<String, u64>) -> String {
     let warning = |(field, images): (&String, &u64)| {
         let images = count(*images, "image", "images");
-        format!("\nHits may be missing: {field} has not seen {images} yet. `omma jobs` shows whether a job follows.\n")
+        format!("\nHits may be missing: {field} has not seen {images}. `omma jobs` shows whether a job computes it.\n")
     };
     counts.iter().map(warning).collect()
 }

@@ -73,7 +73,7 @@ pub(crate) struct CreateArgs {
     min_relevance: Option<f32>,
     /// How long events are kept: up to 90 days.
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = humantime::parse_duration)]
-    keep: Duration,
+    retention: Duration,
 }
 
 #[derive(Debug, Args)]
@@ -136,7 +136,7 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
         filter: args.filter.map(|text| Filter { condition: Some(Condition::Text(text)) }),
         min_score: args.min_score,
         min_relevance: args.min_relevance,
-        retention: Some(args.keep.try_into().unwrap_or_default()),
+        retention: Some(args.retention.try_into().unwrap_or_default()),
         ..Default::default()
     })
 }

@@ -14,7 +14,7 @@ def main(wanted: str, *frames: str) -> None:
     with omma.local("omma-data") as db:
         camera = db.collection("camera", create=True, expiry_attribute="until")
         if not camera.subscriptions.list():
-            camera.subscriptions.create("wanted", wanted, keep=timedelta(days=1))
+            camera.subscriptions.create("wanted", wanted, retention=timedelta(days=1))
         for frame in frames:
             camera.put(frame, frame, until=datetime.now(UTC) + timedelta(days=1))
         # Another program would leave out `wait`, and get each event within a second of its frame.

@@ -67,7 +67,7 @@ _ADVICE = {
     "UNKNOWN_GROUP": "the cluster may be electing a leader; try again shortly",
     "GROUP_UNAVAILABLE": "the cluster may be electing a leader; try again shortly",
     "NODE_UNREACHABLE": "the cluster may be electing a leader; try again shortly",
-    "PARTIAL_ANSWER": "try again, or allow partial=True",
+    "PARTIAL_ANSWER": "try again, or pass allow_partial=True",
     "CLUSTER_FORMING": "the cluster has just started; try again shortly",
     "SHUTTING_DOWN": "try again when the server is back",
     "UNAUTHENTICATED": "set an API key: connect(api_key=…) or OMMA_API_KEY",
@@ -218,7 +218,7 @@ class UnavailableError(OmmaError):
     - `SERVER_STOPPED`: the clients of `omma.local` were closed, and so its server was stopped.
     - `GROUP_UNAVAILABLE`, `NODE_UNREACHABLE`, `NOT_LEADER`, `UNKNOWN_GROUP`, `SLOTS_MOVED`: a part of the cluster does not
       answer, or is moving. This mostly passes within seconds.
-    - `PARTIAL_ANSWER`: some shard groups did not answer, and the search did not have `partial=True`.
+    - `PARTIAL_ANSWER`: some shard groups did not answer, and the search did not have `allow_partial=True`.
     - `CLUSTER_FORMING`, `SHUTTING_DOWN`: the server is starting or stopping.
     - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
     - `SCHEMA_CHANGED`: the collection got another field during the write.

@@ -130,7 +130,7 @@ WRONG_ARGUMENTS: dict[str, tuple[Callable[[Any], Any], str]] = {
     "ids": (lambda photos: photos.search(image_id=["a.jpg"]), r"image_id= must be a text, not \['a.jpg'\]"),
     "number": (lambda photos: photos.search(image_id="a", k="5"), "k must be a number from 1 to 1000, not '5'"),
     "query": (lambda photos: photos.search_many([PILLOW]), r"a query must be a dict, such as {'picture': …}, not <PIL"),
-    "part": (lambda photos: photos.search(terms=[PILLOW]), "a part must be a dict"),
+    "part": (lambda photos: photos.search(terms=[PILLOW]), "a term must be a dict"),
     "hit": (lambda photos: photos.search(omma.Hit("a.jpg", 1, {})), "search for similar ones with image_id='a.jpg'"),
     "comparison": (lambda photos: photos.count({"price": {"$lt": 10}}), 'pass a text such as "price < 10"'),
     "group": (lambda photos: photos.search(image_id="a", group_size=2), "group_size= needs group_by="),

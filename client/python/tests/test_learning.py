@@ -29,7 +29,8 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: 
     assert (model.name, model.input, model.source) == ("learned", "default", "projection")
     assert {hit["kind"] for hit in things.search(image_id="3")} == {3}
 
-    assert {hit["kind"] for hit in things.search(embedding=things.get("3", embeddings=True).embedding)} == {3}
+    own = things.get("3", embeddings=True).embeddings["default"]
+    assert {hit["kind"] for hit in things.search(embedding=own)} == {3}
     things.to_parquet(tmp_path / "all.parquet")
     again = things.ingest(tmp_path / "all.parquet")
     assert (again.processed, again.failed) == (200, [])
@@ -71,7 +72,7 @@ def test_a_waiting_reader_gets_a_new_image(db: omma.Client, photos: omma.Collect
 
 def test_a_late_reader_is_told_what_it_has_missed(db: omma.Client) -> None:
     things = db.collection("short-lived", create=True, dimension=2)
-    things.subscriptions.create("all", [1.0, 0.0], min_score=-1, keep=timedelta(seconds=3))
+    things.subscriptions.create("all", [1.0, 0.0], min_score=-1, retention=timedelta(seconds=3))
     things.put("read", [1.0, 0.0])
     cursor, deadline = next(things.subscriptions.events("all")).cursor, time.monotonic() + 60
     things.put("missed", [1.0, 0.0])

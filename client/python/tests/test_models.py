@@ -39,7 +39,7 @@ def test_a_model_is_uploaded_filled_chosen_and_dropped(
     assert old != pytest.approx(new, abs=0.02)
     assert scores({BUILT_IN: 100, "dinov2": 0.001}) == pytest.approx(old, abs=0.01)
     assert photos.search_many([{"image_id": "0"}], fields=[BUILT_IN, "dinov2"])[0].fields == (BUILT_IN, "dinov2")
-    assert [*photos.get("0", embeddings=True).embeddings] == ["dinov2"]
+    assert {*photos.get("0", embeddings=True).embeddings} == {BUILT_IN, "dinov2"}
     with pytest.raises(errors.PreconditionError, match="JOB_ENDED"):
         db.jobs.pause(job)
 

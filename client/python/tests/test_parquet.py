@@ -26,7 +26,7 @@ def write(path: Path, /, **columns: Any) -> Path:
 def contents(collection: omma.Collection) -> list[Any]:
     """`repr` tells 1 from 1.0 and True."""
     return [
-        (image.id, repr(sorted((image.file_attributes | image.attributes).items())), image.embedding, image.embeddings)
+        (image.id, repr(sorted((image.file_attributes | image.attributes).items())), image.embeddings)
         for image in collection.list(embeddings=True)
     ]
 

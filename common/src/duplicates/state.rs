@@ -27,6 +27,11 @@ pub const PICTURE: &str = "omma.duplicates.picture";
 /// A job has found copies of the image.
 pub const MATCHED: &str = "omma.duplicates.matched";
 
+/// Whether an attribute says what the last job has found. That may be of images that are gone.
+pub fn is_finding(attribute: &str) -> bool {
+    attribute.starts_with("omma.duplicates.") && attribute != HIDDEN
+}
+
 /// A kind as an attribute has it, such as `same_picture`.
 pub fn name_of(kind: DuplicateKind) -> String {
     kind.as_str_name().trim_start_matches("DUPLICATE_KIND_").to_lowercase()

@@ -121,9 +121,13 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             thumbnail_bytes: _,
             memory_bytes: _,
         } = collection;
-        let field = |field: FieldView| match field.has_embeddings() {
-            true => format!("{} (vector_space {}, dimension {})", field.name, field.space_id(), field.dimension()),
-            false => format!("{} ({})", field.name, field.source),
+        let field = |field: FieldView| {
+            let mut traits = vec![field.source.clone()];
+            traits.extend(field.input().map(|input| format!("of {}", input.name)));
+            traits.extend(field.background.then(|| "in the background".to_owned()));
+            let space = || format!("vector_space {}, dimension {}", field.space_id(), field.dimension());
+            traits.extend(field.has_embeddings().then(space));
+            format!("{} ({})", field.name, traits.join(", "))
         };
         [
             ("its schema", Vec::from_iter(Schema::from(collection).added().map(field)).join(" and ")),

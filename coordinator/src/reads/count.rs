@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use omma_common::attribute_keys::{tie_break, value_key};
+use omma_common::duplicates::state::HIDDEN;
 use omma_common::error::ApiError;
+use omma_common::filter::{all_of, exists};
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 use omma_proto::v1::attribute_value::Kind;
@@ -14,6 +16,22 @@ use crate::router::GroupReader;
 
 /// Counts the images that satisfy a filter, and how many of them have each value of some attributes.
 pub(crate) async fn count(
+    reader: GroupReader<'_>,
+    filter: Option<&pb::Filter>,
+    attributes: &[String],
+    max_values: usize,
+) -> Result<pb::CountImagesResponse, ApiError> {
+    let mut counted = count_stored(reader, filter, attributes, max_values).await?;
+    // Not all images with the mark are hidden.
+    if let Some(marked) = counted.attributes.iter_mut().find(|counts| counts.attribute == HIDDEN) {
+        let hidden = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
+        let exact = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], max_values).await?;
+        marked.values = exact.attributes.into_iter().flat_map(|counts| counts.values).collect();
+    }
+    Ok(counted)
+}
+
+async fn count_stored(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
     attributes: &[String],

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use omma_common::duplicates::state::HIDDEN;
 use omma_common::filter::exists;
 use omma_proto::v1::Filter;
 
@@ -20,7 +21,8 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// collection, where each attribute is still to come.
 pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
-    let (needed, deadline): (Vec<_>, _) = (needed.into_iter().take(MOST).collect(), reader.context.deadline);
+    let (needed, deadline): (Vec<_>, _) =
+        (needed.into_iter().filter(|name| name != HIDDEN).take(MOST).collect(), reader.context.deadline);
     let context = &reader.context.with_deadline(deadline.within(PATIENCE.min(deadline.left() / 2)));
     let reader = GroupReader { context, ..reader };
     let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(name)))).collect::<Vec<_>>()).await;

@@ -50,10 +50,16 @@ pub(super) fn choose<'a>(
     if embedding.is_some() && chosen.iter().any(|(field, _)| field.base().id != chosen[0].0.base().id) {
         return Err(ApiError::field(path, "must name one field only: an embedding belongs to one vector space"));
     }
-    if chosen.iter().any(|(field, _)| can_encode(*field)) {
+    let can_any = |fields: &[(FieldView, f32)]| fields.iter().any(|(field, _)| can_encode(*field));
+    if !can_any(&chosen) {
+        // What a projection cannot take goes to its input. If that cannot either, its error says why.
+        chosen.iter_mut().for_each(|(field, _)| *field = field.base());
+    }
+    if can_any(&chosen) {
         chosen.retain(|(field, _)| can_encode(*field));
     }
     chosen.sort_by_key(|(field, _)| field.id);
+    chosen.dedup_by_key(|(field, _)| field.id);
     Ok(chosen)
 }
 

@@ -110,7 +110,7 @@ impl<'a> TermEncoder<'a> {
             let part = self.part(term).await?;
             Ok::<_, ApiError>((self.projected(part.embedding).await?, part.notes))
         };
-        let parts = try_join_all(Vec::from_iter(terms.iter().map(|term| projected(term)))).await?;
+        let parts = try_join_all(Vec::from_iter(terms.iter().map(projected))).await?;
         let mut all = Notes { timings: slowest(parts.iter().map(|(_, notes)| notes)), ..Notes::default() };
         let (mut weighted, mut boosts) = (Vec::new(), Vec::new());
         for ((embedding, notes), term) in parts.into_iter().zip(terms) {
@@ -144,8 +144,14 @@ impl<'a> TermEncoder<'a> {
             }
             Target::ImageId(id) if crop.is_some() => self.thumbnail(path, id, *crop).await,
             Target::ImageId(id) => {
-                match values::whole_embedding(&get::image(self.reader, id, &[base.id]).await?.values, base.id) {
-                    Some(stored) => Ok(embedded(&stored)),
+                // A projection has no regions, so only verification can find the image inside others.
+                let is_verified = self.with_regions && base.id != self.field.id && base.regions_field().is_some();
+                let needed = Vec::from_iter(is_verified.then_some(THUMBNAIL).into_iter().chain([base.id]));
+                let mut stored = get::image(self.reader, id, &needed).await?.values;
+                match values::whole_embedding(&stored, base.id) {
+                    Some(own) => {
+                        Ok(Part { thumbnail: stored.remove(&THUMBNAIL).unwrap_or_default(), ..embedded(&own) })
+                    }
                     // The model has not seen the image yet.
                     None => self.thumbnail(path, id, None).await,
                 }

@@ -52,6 +52,11 @@ pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
     found
 }
 
+/// The first attribute of a filter, negated or not, that `is_it`.
+pub(crate) fn find_attribute(filter: &Filter, is_it: impl Fn(&str) -> bool) -> Option<String> {
+    [false, true].into_iter().flat_map(|negated| attributes(filter, negated)).find(|name| is_it(name))
+}
+
 fn add_negated(filter: &Filter, negated: bool, found: &mut BTreeSet<String>) {
     let attribute = match &filter.condition {
         None | Some(Condition::Text(_)) => return,

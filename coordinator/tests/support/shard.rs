@@ -161,10 +161,7 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
-    async fn announce_subscription(
-        &self,
-        _: Request<node::AnnounceSubscriptionRequest>,
-    ) -> Result<Response<node::AnnounceSubscriptionResponse>, Status> {
+    async fn announce(&self, _: Request<node::AnnounceRequest>) -> Result<Response<node::AnnounceResponse>, Status> {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 

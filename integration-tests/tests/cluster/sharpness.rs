@@ -63,5 +63,9 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
     assert_eq!(over_rest("again").await?, values);
     put(&cluster, "again", "later", &sharp).await?;
     ensure!(over_rest("again").await?[2..] == [values[2]; 2], "a put and the backfill differ");
+
+    omma.drop_field("photos", "sharpness").await?;
+    ensure!(ranked(&omma, "photos", "sharpness >= 0").await?.is_empty(), "filters see a dropped field");
+    omma.add_field("photos", Field { source: "sharpness".into(), ..Field::default() }).await?;
     Ok(())
 }

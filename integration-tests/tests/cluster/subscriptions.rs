@@ -35,7 +35,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.says("subscription create twos pictures/2.jpg --min-score 0.99", "From now on")?;
     home.fails("subscription create twos --id 1.jpg", "already")?;
     home.fails("subscription create other --id gone.jpg", "gone.jpg")?;
-    home.says("subscription create dogs --text dog --where width>9 --keep 1h", "")?;
+    home.says("subscription create dogs --text dog --where width>9 --retention 1h", "")?;
     home.says("subscription list", "width>9")?;
     ensure!(events(&home, "")?.is_empty(), "stored images are no events");
 

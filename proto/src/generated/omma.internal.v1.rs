@@ -485,6 +485,9 @@ pub struct CollectionEntry {
     /// The same of its subscriptions.
     #[prost(uint64, tag = "5")]
     pub last_subscription_id: u64,
+    /// `last_field_id` when somebody last chose the default field. Only later fields replace it by themselves.
+    #[prost(uint32, tag = "6")]
+    pub default_chosen_at: u32,
 }
 impl ::prost::Name for CollectionEntry {
     const NAME: &'static str = "CollectionEntry";
@@ -6145,32 +6148,32 @@ impl ::prost::Name for ReadProjectionResponse {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AnnounceSubscriptionRequest {
+pub struct AnnounceRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(uint64, tag = "2")]
     pub subscription_id: u64,
 }
-impl ::prost::Name for AnnounceSubscriptionRequest {
-    const NAME: &'static str = "AnnounceSubscriptionRequest";
+impl ::prost::Name for AnnounceRequest {
+    const NAME: &'static str = "AnnounceRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.AnnounceSubscriptionRequest".into()
+        "omma.internal.v1.AnnounceRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.AnnounceSubscriptionRequest".into()
+        "/omma.internal.v1.AnnounceRequest".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AnnounceSubscriptionResponse {}
-impl ::prost::Name for AnnounceSubscriptionResponse {
-    const NAME: &'static str = "AnnounceSubscriptionResponse";
+pub struct AnnounceResponse {}
+impl ::prost::Name for AnnounceResponse {
+    const NAME: &'static str = "AnnounceResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.AnnounceSubscriptionResponse".into()
+        "omma.internal.v1.AnnounceResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.AnnounceSubscriptionResponse".into()
+        "/omma.internal.v1.AnnounceResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7984,12 +7987,12 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// From now on, the group accepts only puts that were compared with a new subscription.
-        pub async fn announce_subscription(
+        /// Tells the group of the schema and of a new subscription. From now on, it accepts only puts that were prepared with these.
+        pub async fn announce(
             &mut self,
-            request: impl tonic::IntoRequest<super::AnnounceSubscriptionRequest>,
+            request: impl tonic::IntoRequest<super::AnnounceRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::AnnounceSubscriptionResponse>,
+            tonic::Response<super::AnnounceResponse>,
             tonic::Status,
         > {
             self.inner
@@ -8002,16 +8005,11 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/AnnounceSubscription",
+                "/omma.internal.v1.ShardService/Announce",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(
-                    GrpcMethod::new(
-                        "omma.internal.v1.ShardService",
-                        "AnnounceSubscription",
-                    ),
-                );
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "Announce"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the next events of a subscription that one group has.
@@ -8239,12 +8237,12 @@ pub mod shard_service_server {
             tonic::Response<super::ReadProjectionResponse>,
             tonic::Status,
         >;
-        /// From now on, the group accepts only puts that were compared with a new subscription.
-        async fn announce_subscription(
+        /// Tells the group of the schema and of a new subscription. From now on, it accepts only puts that were prepared with these.
+        async fn announce(
             &self,
-            request: tonic::Request<super::AnnounceSubscriptionRequest>,
+            request: tonic::Request<super::AnnounceRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::AnnounceSubscriptionResponse>,
+            tonic::Response<super::AnnounceResponse>,
             tonic::Status,
         >;
         /// Returns the next events of a subscription that one group has.
@@ -9372,26 +9370,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/AnnounceSubscription" => {
+                "/omma.internal.v1.ShardService/Announce" => {
                     #[allow(non_camel_case_types)]
-                    struct AnnounceSubscriptionSvc<T: ShardService>(pub Arc<T>);
+                    struct AnnounceSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::AnnounceSubscriptionRequest>
-                    for AnnounceSubscriptionSvc<T> {
-                        type Response = super::AnnounceSubscriptionResponse;
+                    > tonic::server::UnaryService<super::AnnounceRequest>
+                    for AnnounceSvc<T> {
+                        type Response = super::AnnounceResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::AnnounceSubscriptionRequest>,
+                            request: tonic::Request<super::AnnounceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::announce_subscription(&inner, request)
-                                    .await
+                                <T as ShardService>::announce(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -9402,7 +9399,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = AnnounceSubscriptionSvc(inner);
+                        let method = AnnounceSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

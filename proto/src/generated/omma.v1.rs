@@ -4451,8 +4451,9 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Adds a field. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
-        /// answers. Once every image has a new VECTOR, that becomes the default. If the collection has the field already, this
-        /// starts its job again, unless that is running. FIELD_EXISTS if the name is that of another field.
+        /// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
+        /// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
+        /// of another field.
         pub async fn add_field(
             &mut self,
             request: impl tonic::IntoRequest<super::AddFieldRequest>,
@@ -4714,8 +4715,9 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Adds a field. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
-        /// answers. Once every image has a new VECTOR, that becomes the default. If the collection has the field already, this
-        /// starts its job again, unless that is running. FIELD_EXISTS if the name is that of another field.
+        /// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
+        /// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
+        /// of another field.
         async fn add_field(
             &self,
             request: tonic::Request<super::AddFieldRequest>,
@@ -9130,7 +9132,7 @@ pub struct DecideDuplicatesRequest {
     /// Only forget that these are kept or hidden.
     #[prost(string, repeated, tag = "7")]
     #[serde(deserialize_with = "crate::json::list")]
-    pub show: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    pub unhide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for DecideDuplicatesRequest {
     const NAME: &'static str = "DecideDuplicatesRequest";

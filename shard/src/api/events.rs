@@ -3,8 +3,7 @@
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    AnnounceSubscriptionRequest, AnnounceSubscriptionResponse, ListGroupEventsRequest, ListGroupEventsResponse,
-    PutRecords,
+    AnnounceRequest, AnnounceResponse, ListGroupEventsRequest, ListGroupEventsResponse, PutRecords,
 };
 
 use super::errors;
@@ -15,18 +14,14 @@ use crate::node::blocking;
 use crate::node::propose::put_of;
 
 impl ShardApi {
-    pub(super) async fn announce(
-        &self,
-        request: AnnounceSubscriptionRequest,
-        deadline: Deadline,
-    ) -> ApiResult<AnnounceSubscriptionResponse> {
+    pub(super) async fn announce(&self, request: AnnounceRequest, deadline: Deadline) -> ApiResult<AnnounceResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         let uid = header.collection_uid;
         // A group that knows of more than the metadata would refuse all puts.
         let watchlist = self.node.watchlist(uid, request.subscription_id, deadline).await?;
         let put = PutRecords { last_subscription_id: Some(watchlist.last_id), ..put_of(&header, Vec::new()) };
         shard.propose("", uid, Command::Put(put), deadline).await?;
-        Ok(AnnounceSubscriptionResponse {})
+        Ok(AnnounceResponse {})
     }
 
     pub(super) async fn events(

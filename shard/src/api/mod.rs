@@ -29,10 +29,10 @@ use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
 use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
 use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
 use omma_proto::internal::v1::{
-    AnnounceSubscriptionRequest, AnnounceSubscriptionResponse, BeginGroupBackupRequest, BeginGroupBackupResponse,
-    ChangeDuplicatesRequest, ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest,
-    DeleteImagesResponse, DropCollectionRequest, DropCollectionResponse, EncodePictureRequest, EncodePictureResponse,
-    EncodeTextRequest, EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
+    AnnounceRequest, AnnounceResponse, BeginGroupBackupRequest, BeginGroupBackupResponse, ChangeDuplicatesRequest,
+    ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest, DeleteImagesResponse,
+    DropCollectionRequest, DropCollectionResponse, EncodePictureRequest, EncodePictureResponse, EncodeTextRequest,
+    EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
     GetNodeStatusRequest, GetNodeStatusResponse, GetStandInsRequest, GetStandInsResponse, ImportRecordsRequest,
     ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
     LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PrepareModelRequest,
@@ -156,7 +156,7 @@ shard_service! {
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
     read_projection(ReadProjectionRequest) -> ReadProjectionResponse = projection;
-    announce_subscription(AnnounceSubscriptionRequest) -> AnnounceSubscriptionResponse = announce;
+    announce(AnnounceRequest) -> AnnounceResponse = announce;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = events;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
     get_digests(GetDigestsRequest) -> GetDigestsResponse = digest_history;

@@ -95,7 +95,6 @@ impl<'a> Draft<'a> {
     }
 
     /// The thumbnail, decoded in the sandbox. It has at least one pixel.
-    #[allow(dead_code)]
     pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
         self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.deadline).await
     }

@@ -161,7 +161,7 @@ impl<'a> RecordBuilder<'a> {
         let tasks = self.tasks(|field, deriver| match is_stored(field) {
             _ if deriver.input() == Input::Field => false,
             true => deriver.is_outdated(draft),
-            false => !field.background && !(field.id == THUMBNAIL && self.header.without_thumbnails),
+            false => !(field.background || (field.id == THUMBNAIL && self.header.without_thumbnails)),
         })?;
         let model = |(field, deriver): &Task| {
             Some((field.id, self.node.models.for_parts(field.space_id(), deriver.parts()?, &draft.boxes())?))

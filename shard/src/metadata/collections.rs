@@ -1,5 +1,6 @@
 //! Creates, restores, changes and deletes collections. Pure.
 
+use crate::metadata::effect::live_entry;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_COLLECTIONS;
 use omma_common::schema::{self, Schema};
@@ -33,10 +34,9 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
         Collection { uid, fields: Vec::new(), image_count, thumbnail_bytes, memory_bytes, digest, ..new.clone() };
     let mut entry = CollectionEntry { collection: Some(empty), ..Default::default() };
     new.fields.into_iter().try_for_each(|field| fields::insert(&mut entry, &metadata.models, field).map(drop))?;
-    let collection = entry.collection.get_or_insert_default();
-    fields::check_projections(metadata, collection)?;
-    fields::set_default(collection, &new.default_field)?;
-    let collection = collection.clone();
+    fields::choose_default(&mut entry, &new.default_field)?;
+    let collection = entry.collection.clone().unwrap_or_default();
+    fields::check_projections(metadata, &collection)?;
     let followed: Vec<_> =
         Schema::from(&collection).added().filter(|field| field.background && field.is_ready()).collect();
     // Checked first, because a refused command must change nothing.
@@ -57,33 +57,27 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Ap
         Ok(_) | Err(MetadataRefusal::CollectionExists) => {}
         Err(refusal) => return Err(refusal),
     }
-    let collection = live_collection(&mut changed, &wanted.name)?;
-    if !schema::differences(collection, &wanted).is_empty() {
+    if !schema::differences(live_collection(&mut changed, &wanted.name)?, &wanted).is_empty() {
         return Err(MetadataRefusal::CollectionExists);
     }
-    fields::set_default(collection, &wanted.default_field)?;
-    let collection = collection.clone();
+    fields::choose_default(live_entry(&mut changed, &wanted.name)?, &wanted.default_field)?;
+    let collection = live_collection(&mut changed, &wanted.name)?.clone();
     for entry in restore.subscriptions {
         let field = entry.subscription.as_ref().and_then(|own| Schema::from(&collection).named(&own.field));
         let field_id = field.ok_or(MetadataRefusal::FieldNotFound)?.id;
-        match subscriptions::create(
-            &mut changed,
-            SubscriptionEntry { collection_uid: collection.uid, field_id, ..entry },
-        ) {
-            Ok(_) | Err(MetadataRefusal::SubscriptionExists) => {}
-            Err(refusal) => return Err(refusal),
-        }
+        subscriptions::restore(&mut changed, SubscriptionEntry { collection_uid: collection.uid, field_id, ..entry })?;
     }
     *metadata = changed;
     done(collection, true)
 }
 
 pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Applied {
-    let collection = live_collection(metadata, &update.name)?;
-    let before = collection.clone();
+    let entry = live_entry(metadata, &update.name)?;
+    let before = entry.clone();
     if let Some(name) = update.default_field {
-        fields::set_default(collection, &name)?;
+        fields::choose_default(entry, &name)?;
     }
+    let collection = entry.collection.get_or_insert_default();
     if let Some(attribute) = update.expiry_attribute {
         collection.expiry_attribute = attribute;
     }
@@ -91,8 +85,7 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Appli
         collection.picture_url = url;
     }
     collection.keep_gps |= update.keep_gps;
-    let changed = *collection != before;
-    done(collection.clone(), changed)
+    done(collection.clone(), *entry != before)
 }
 
 pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleting) -> Applied {

@@ -130,8 +130,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> Applied {
     Ok(Effect { collection, job_id: 0, changed: true })
 }
 
-/// Makes a field the default.
-pub(super) fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRefusal> {
+fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRefusal> {
     let field = Schema::from(&*collection)
         .named(name)
         .filter(|field| field.is_vector())
@@ -140,16 +139,25 @@ pub(super) fn set_default(collection: &mut Collection, name: &str) -> Result<(),
     Ok(())
 }
 
-/// Notes that every image has the field `id`. The first time, it becomes the default if it can, unless that is a newer field.
-pub(super) fn complete(collection: &mut Collection, id: FieldId) {
-    let is_newer = Schema::from(&*collection).default_field().is_none_or(|default| default.id < id);
+/// Makes a field the default on somebody's word, which the jobs that run already must not overrule.
+pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<(), MetadataRefusal> {
+    set_default(entry.collection.get_or_insert_default(), name)?;
+    entry.default_chosen_at = entry.last_field_id;
+    Ok(())
+}
+
+/// Notes that every image has the field `id`. The first time, it becomes the default if it can, unless that is a newer field or was
+/// chosen later.
+pub(super) fn complete(entry: &mut CollectionEntry, id: FieldId) {
+    let collection = entry.collection.get_or_insert_default();
+    let default = Schema::from(&*collection).default_field().map_or(0, |default| default.id);
     let Some(field) =
         collection.fields.iter_mut().find(|field| field.id == id && field.state() == FieldState::Backfilling)
     else {
         return;
     };
     field.set_state(FieldState::Ready);
-    if is_newer {
+    if id > default.max(entry.default_chosen_at) {
         let name = field.name.clone();
         // A refusal says that it cannot be the default.
         let _ = set_default(collection, &name);

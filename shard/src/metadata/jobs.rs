@@ -12,6 +12,7 @@ use prost_types::Timestamp;
 
 use super::effect::{Applied, Changed, Effect};
 use super::fields;
+use super::subscriptions::has_uid;
 use crate::images::slots::{slot_ranges, slot_set};
 
 /// Jobs that are kept after they have ended.
@@ -202,12 +203,10 @@ fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
     if !is_finished || job.parts.iter().any(|part| part.skipped_count > 0) {
         return;
     }
-    let mut collections = metadata.collections.iter_mut().flat_map(|entry| &mut entry.collection);
-    if let (Some(Work::Backfill(field)), Some(collection)) =
-        (&job.work, collections.find(|c| c.uid == job.collection_uid))
-    {
-        fields::complete(collection, *field);
-        if collection.fields.iter().any(|known| known.id == *field && known.background) {
+    let entry = metadata.collections.iter_mut().find(|entry| has_uid(entry, job.collection_uid));
+    if let (Some(Work::Backfill(field)), Some(entry)) = (&job.work, entry) {
+        fields::complete(entry, *field);
+        if entry.collection.iter().flat_map(|own| &own.fields).any(|known| known.id == *field && known.background) {
             return;
         }
     }

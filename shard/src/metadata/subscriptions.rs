@@ -17,7 +17,7 @@ pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntr
     &metadata.subscriptions[range(metadata, uid)]
 }
 
-fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
+pub(super) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
     entry.collection.as_ref().is_some_and(|collection| collection.uid == uid)
 }
 
@@ -61,6 +61,12 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     let (id, end) = (metadata.collections[at].last_subscription_id, range(metadata, uid).end);
     metadata.subscriptions.insert(end, SubscriptionEntry { id, ..new });
     Ok(true)
+}
+
+/// Creates a subscription, unless an earlier try of the restore has done that.
+pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed {
+    let is_it = |known: &SubscriptionEntry| *known == SubscriptionEntry { id: known.id, ..new.clone() };
+    if of_collection(metadata, new.collection_uid).iter().any(is_it) { Ok(false) } else { create(metadata, new) }
 }
 
 /// The leaders of the shard groups then remove its events.

@@ -100,7 +100,7 @@ pub(super) async fn fill(
 ) -> Result<(), CliError> {
     let added = omma.add_field(collection, field).await?;
     let job_id = added.job_id;
-    let begun = format!("Job {job_id} fills {} in {collection}", omma.get_job(job_id).await?.field);
+    let begun = format!("Job {job_id} backfills {} in {collection}", omma.get_job(job_id).await?.field);
     if no_wait {
         return context.output.result(|| json!(added), || format!("{begun}. `omma jobs wait {job_id}` follows it."));
     }

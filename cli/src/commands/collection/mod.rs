@@ -108,7 +108,7 @@ pub(crate) struct Changes {
     /// Keep where pictures were taken, from now on and for good. `omma index --reencode` adds it to stored images.
     #[arg(long)]
     keep_gps: bool,
-    /// The model or field that searches use unless they name others. If it is still filling, they miss images.
+    /// The model or field that searches use unless they name others. If it is still backfilling, they miss images.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
     #[arg(long, value_name = "WHEN", help = regions::HELP)]

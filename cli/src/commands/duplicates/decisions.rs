@@ -90,8 +90,8 @@ pub(super) async fn set_hidden(context: &Context, omma: &Omma, chosen: Chosen, h
     ids.sort_unstable();
     ids.dedup();
     for ids in ids.chunks(MAX_IDS) {
-        let (hide, show) = if hides { (ids.to_vec(), Vec::new()) } else { (Vec::new(), ids.to_vec()) };
-        omma.decide_duplicates(DecideDuplicatesRequest { hide, show, ..about(&within) }).await?;
+        let (hide, unhide) = if hides { (ids.to_vec(), Vec::new()) } else { (Vec::new(), ids.to_vec()) };
+        omma.decide_duplicates(DecideDuplicatesRequest { hide, unhide, ..about(&within) }).await?;
     }
     let hidden = "Searches leave out {} more; `omma duplicates unhide` undoes it. No file was touched.";
     report(context, ids.len(), if hides { hidden } else { "Searches find {} again." })

@@ -1935,22 +1935,22 @@ class DuplicateKindCount(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., image_count: _Optional[int] = ..., hidden_count: _Optional[int] = ...) -> None: ...
 
 class DecideDuplicatesRequest(_message.Message):
-    __slots__ = ("collection", "keep", "hide", "not_duplicates", "reset", "request_id", "show")
+    __slots__ = ("collection", "keep", "hide", "not_duplicates", "reset", "request_id", "unhide")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
     HIDE_FIELD_NUMBER: _ClassVar[int]
     NOT_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     RESET_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
-    SHOW_FIELD_NUMBER: _ClassVar[int]
+    UNHIDE_FIELD_NUMBER: _ClassVar[int]
     collection: str
     keep: _containers.RepeatedScalarFieldContainer[str]
     hide: _containers.RepeatedScalarFieldContainer[str]
     not_duplicates: _containers.RepeatedCompositeFieldContainer[ImageIds]
     reset: _containers.RepeatedScalarFieldContainer[str]
     request_id: str
-    show: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, collection: _Optional[str] = ..., keep: _Optional[_Iterable[str]] = ..., hide: _Optional[_Iterable[str]] = ..., not_duplicates: _Optional[_Iterable[_Union[ImageIds, _Mapping]]] = ..., reset: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., show: _Optional[_Iterable[str]] = ...) -> None: ...
+    unhide: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, collection: _Optional[str] = ..., keep: _Optional[_Iterable[str]] = ..., hide: _Optional[_Iterable[str]] = ..., not_duplicates: _Optional[_Iterable[_Union[ImageIds, _Mapping]]] = ..., reset: _Optional[_Iterable[str]] = ..., request_id: _Optional[str] = ..., unhide: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ImageIds(_message.Message):
     __slots__ = ("ids",)

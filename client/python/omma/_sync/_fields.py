@@ -38,6 +38,7 @@ class CollectionFields(CollectionCalls):
         self,
         model: str | os.PathLike[str],
         *,
+        name: str = "",
         as_published: bool = False,
         background: bool = False,
         wait: bool = True,
@@ -48,6 +49,7 @@ class CollectionFields(CollectionCalls):
 
         - `model`: the name of one of the cluster's models, of a built-in one, or of one that the command `omma model get`
           has fetched, such as `siglip2`; or a model's folder. Only an admin of the cluster may hand it a new model.
+        - `name`: that of the new field; the model's by default.
         - `as_published`: show the model pictures as its publisher does, which for most models is only their middle. That
           is faster, and fits embeddings that other programs have computed with it. By default it sees all of each picture.
         - `background`: writes do not wait for this model. The job follows them, and `Hits.missing_counts` says how far.
@@ -59,7 +61,8 @@ class CollectionFields(CollectionCalls):
         """
         # A misspelled collection should not cost an upload.
         self._info()
-        field = pb.Field(model=provide(self._connection, model, progress), background=background)
+        field = pb.Field(name=check_text("name=", name), background=background)
+        field.model = provide(self._connection, model, progress)
         if as_published:
             models = (list_models(self._connection)).models
             field.vector_space.CopyFrom(next(one.vector_space for one in models if one.name == field.model))
@@ -94,6 +97,7 @@ class CollectionFields(CollectionCalls):
         name: str,
         dimension: int | None = None,
         *,
+        vector_space: str = "",
         source: str = "",
         background: bool = False,
         wait: bool = True,
@@ -103,6 +107,7 @@ class CollectionFields(CollectionCalls):
 
         - `name`: as that of a collection. Filters know a number by it.
         - `dimension`: the number of floats of your own embeddings, 1 to 8192. Send them with `update_embeddings` and `put`.
+        - `vector_space`: the id of what has computed these; the field's name by default.
         - `source`: what computes the field otherwise; its name by default. The error for an unknown one lists them. A job
           fills it in for the stored images: the other arguments are those of `add_model`.
         """
@@ -111,10 +116,8 @@ class CollectionFields(CollectionCalls):
             field.source = source or name
             self._fill(field, wait, progress)
             return self._info()
-        field.vector_space.id, field.vector_space.dimension = (
-            f"custom-{name}",
-            check_number("dimension", dimension, MAX_DIMENSION),
-        )
+        field.vector_space.id = check_text("vector_space=", vector_space) or name
+        field.vector_space.dimension = check_number("dimension", dimension, MAX_DIMENSION)
         return CollectionInfo._from_proto((self._add(field)).collection)
 
     def _add(self, field: pb.Field) -> pb.AddFieldResponse:

@@ -24,7 +24,7 @@ class CollectionLearning(CollectionCalls):
         self,
         labels: str | Mapping[str, Any],
         *,
-        input: str = "",
+        field: str = "",
         name: str = "",
         all_classes: bool = False,
         dry_run: bool = False,
@@ -35,7 +35,7 @@ class CollectionLearning(CollectionCalls):
         it has held back. Only if it is better, it is added as a field, which becomes the default. `drop_field` undoes that.
 
         - `labels`: the name of an attribute, or a dict from up to 50,000 ids to their labels.
-        - `input`: the field to learn from. Default: the collection's default.
+        - `field`: the field to learn from. Default: the collection's default.
         - `name`: of the new field. Default: `learned`.
         - `all_classes`: the collection will never have other classes than these. That allows a method which is better for
           them, and worse for others.
@@ -45,7 +45,7 @@ class CollectionLearning(CollectionCalls):
         Warns of unknown ids, and of classes with one image. Raises InvalidArgumentError if fewer than 40 images in 2 classes
         are left.
         """
-        request = pb.LearnProjectionRequest(collection=self.name, input=input, name=name, request_id=new_request_id())
+        request = pb.LearnProjectionRequest(collection=self.name, input=field, name=name, request_id=new_request_id())
         request.all_classes, request.dry_run = all_classes, dry_run
         if isinstance(labels, str):
             request.label_attribute = labels

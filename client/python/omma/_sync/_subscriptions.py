@@ -43,16 +43,16 @@ class Subscriptions:
         filter: Filter | None = None,
         min_score: float | None = None,
         min_relevance: float | None = None,
-        keep: timedelta = timedelta(days=7),
+        retention: timedelta = timedelta(days=7),
     ) -> Subscription:
         """Watches for one of `picture` (or an embedding), `image_id` and `text` from now on. The options are those of
         `search`. Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5.
 
         - `name`: as that of a collection. Raises AlreadyExistsError if it is taken.
-        - `keep`: how long events are kept, from a second to 90 days.
+        - `retention`: how long events are kept, from a second to 90 days.
         """
-        if not isinstance(keep, timedelta):
-            raise invalid_argument(f"keep= must be a timedelta, not {keep!r:.60}")
+        if not isinstance(retention, timedelta):
+            raise invalid_argument(f"retention= must be a timedelta, not {retention!r:.60}")
         request = pb.CreateSubscriptionRequest(
             collection=self._collection,
             subscription=check_text("the name", name),
@@ -65,7 +65,7 @@ class Subscriptions:
             min_relevance=min_relevance,
             request_id=new_request_id(),
         )
-        request.retention.FromTimedelta(keep)
+        request.retention.FromTimedelta(retention)
         if picture is not None:
             # Reading and encoding a picture would hold up other tasks.
             if isinstance(content := to_content(picture), bytes):

@@ -104,7 +104,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         include_hidden: bool = False,
         without_regions: bool = False,
         accuracy: float | None = None,
-        partial: bool = False,
+        allow_partial: bool = False,
     ) -> Hits:
         """Returns the `k` most similar images that satisfy the filter, best first.
 
@@ -135,7 +135,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         - `without_regions`: compare only whole images, even if the collection has regions.
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
-        - `partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
+        - `allow_partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
 
         Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does not
         support text, or is not calibrated for `min_relevance`.
@@ -153,7 +153,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         # Reading and encoding a picture would hold up other tasks.
         query = await to_thread(_queries.create_query, target | options | least | grouping | regions)
         request = pb.SearchRequest(
-            collection=self.name, query=query, allow_partial=partial, include_attributes=True, **self._read_options()
+            collection=self.name, query=query, allow_partial=allow_partial, include_attributes=True, **self._read_options()
         )
         response = await self._connection.call("SearchService/Search", request, pb.SearchResponse)
         warn_about_unknown(response.unknown_attributes)
@@ -173,7 +173,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         min_score: float | None = None,
         min_relevance: float | None = None,
         without_regions: bool = False,
-        partial: bool = False,
+        allow_partial: bool = False,
     ) -> builtins.list[Hits]:
         """Answers many queries, such as `[{"image_id": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in
         the same order. This is faster than single searches. Raises the error of the first query that fails.
@@ -183,7 +183,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         defaults = {"fields": fields, "k": k, "filter": filter, "min_score": min_score, "min_relevance": min_relevance}
         defaults["without_regions"] = without_regions
         all_queries = (_queries.create_query(query, defaults) for query in queries)
-        options = {"allow_partial": partial, "include_attributes": True, **self._read_options()}
+        options = {"allow_partial": allow_partial, "include_attributes": True, **self._read_options()}
         request = pb.BatchSearchRequest(collection=self.name, **options)
         results: builtins.list[Hits] = []
         unknown: builtins.set[str] = set()

@@ -82,7 +82,7 @@ class Duplicates:
 
     async def unhide(self, *ids: str | Iterable[str]) -> None:
         """Forgets that these images are hidden or kept."""
-        await self._decide_each("show", ids)
+        await self._decide_each("unhide", ids)
 
     async def reset(self, *ids: str | Iterable[str]) -> None:
         """Forgets all decisions about these images. Those that had left a group come back with the next `find`."""

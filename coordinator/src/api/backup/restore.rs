@@ -87,6 +87,11 @@ fn not_restored(refusal: MetadataRefusal, map: &ClusterMap, wanted: &Collection)
             );
             ApiError::new(Reason::CollectionExists, text).with("collection", name)
         }
+        (MetadataRefusal::SubscriptionExists, _) => {
+            let problem = "has another subscription of the same name as one in the backup";
+            let text = format!("collection {name:?} {problem}: delete that, or restore under another name");
+            ApiError::new(Reason::SubscriptionExists, text).with("collection", name)
+        }
         (MetadataRefusal::TooManySubscriptions, _) => manage::error(refusal, wanted, ""),
         _ => not_created(refusal, name),
     }

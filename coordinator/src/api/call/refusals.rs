@@ -50,7 +50,7 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
         ),
         MetadataRefusal::FieldNeeded => (
             Reason::FieldInUse,
-            "has a learned field or a subscription that needs this one: drop that first (`omma subscription list` has their fields)",
+            "has a learned field or a subscription that needs this one: drop that first (`omma collection get` and `omma subscription list` show them)",
         ),
         MetadataRefusal::TooManyProjections => {
             let (count, mib) = (MAX_PROJECTIONS.0, MAX_PROJECTIONS.1 >> 20);

@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use omma_common::error::ApiError;
 use omma_common::filter::exists;
+use omma_common::schema::FieldView;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
@@ -11,6 +12,7 @@ use omma_proto::v1 as pb;
 use super::define::Means;
 use crate::api::call::propose::change;
 use crate::api::call::request_id::identity;
+use crate::api::subscriptions::manage::announce;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -62,7 +64,14 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     let pb::DropFieldRequest { collection: name, field, request_id: _ } = request;
     validate::collection_name("collection", &name)?;
     validate::collection_name("field", &field)?;
+    let is_filtered = |known: &Collection| known.schema().named(&field).is_some_and(FieldView::is_scalar);
+    let was_filtered = context.cluster().map().await?.collection(&name).is_some_and(|known| is_filtered(known));
     let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
     let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
+    // Filters see its values until the groups know. A group that is away finds out by itself.
+    if was_filtered && let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid) {
+        let briefly = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
+        let _ = announce(&briefly, now, 0).await;
+    }
     Ok(pb::DropFieldResponse { collection: Some(done.collection) })
 }

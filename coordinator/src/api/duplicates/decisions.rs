@@ -84,7 +84,7 @@ fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
     let mut lists = vec![
         ("keep", &request.keep, decided(Decision::Kept)),
         ("hide", &request.hide, decided(Decision::Hidden)),
-        ("show", &request.show, decided(Decision::Unspecified)),
+        ("unhide", &request.unhide, decided(Decision::Unspecified)),
         ("reset", &request.reset, DuplicateChange { reset: true, ..DuplicateChange::default() }),
     ];
     validate::at_most("not_duplicates", ["has", "entries"], request.not_duplicates.len(), "ids", MAX_IDS)?;
@@ -108,7 +108,7 @@ fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
     if request.not_duplicates.iter().any(|set| set.ids.len() < 2) {
         return Err(ApiError::field("not_duplicates", "needs at least two ids in each list"));
     }
-    let nothing = || ApiError::field("keep", "is empty, and so are hide, show, not_duplicates and reset");
+    let nothing = || ApiError::field("keep", "is empty, and so are hide, unhide, not_duplicates and reset");
     Some(changes).filter(|changes| !changes.is_empty()).ok_or_else(nothing)
 }
 

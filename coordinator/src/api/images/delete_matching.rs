@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::ApiError;
 use omma_common::filter::exists;
 use omma_common::retry::Backoff;
@@ -32,6 +33,10 @@ pub(crate) async fn delete_matching_images(
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
     let wanted = &filter::read("filter", request.filter.as_ref())?.ok_or_else(missing)?;
+    if let Some(name) = filter::find_attribute(wanted, is_finding) {
+        let problem = "which holds even for the last image of a group: hide the copies, and delete by";
+        return Err(ApiError::field("filter", format!("has {name}, {problem} `{HIDDEN} = true`")));
+    }
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::future::try_join_all;
+use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::all_of;
 use omma_common::ids::GroupId;
@@ -77,6 +78,10 @@ async fn entry(
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
     let (reader, query) = (GroupReader { context, collection, freshness: &Freshness::linearizable() }, query(request)?);
     let plan = search::plan(reader, QUERY, &query).await.map_err(of_request)?;
+    let is_of_duplicates = |name: &str| name == HIDDEN || is_finding(name);
+    if let Some(name) = plan.query.filter.as_ref().and_then(|own| filter::find_attribute(own, is_of_duplicates)) {
+        return Err(ApiError::field("filter", format!("has {name}, which a put does not know: leave it out")));
+    }
     let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colours)?;
@@ -233,9 +238,9 @@ pub(crate) async fn ask_all_groups<R: NodeRequest>(
     .await
 }
 
-/// Tells all groups of the subscriptions up to this id. From then on they compare each put with them.
+/// Tells all groups of the schema, and of the subscriptions up to this id. From then on they compare each put with these.
 pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
-    let request = |group| node::AnnounceSubscriptionRequest { header: Some(collection.header(group)), subscription_id };
+    let request = |group| node::AnnounceRequest { header: Some(collection.header(group)), subscription_id };
     ask_all_groups(context, request).await.map(drop)
 }
 

@@ -79,5 +79,5 @@ export function after(images, { keep = [], hide = [], not_duplicates: [apart] = 
 export function undoing(images, { keep = [], hide = [], not_duplicates: [apart] = [] }) {
   if (apart) return { reset: apart.ids };
   const named = images.filter(({ id }) => keep.includes(id) || hide.includes(id));
-  return { keep: ids(named.filter(({ decision }) => decision === 'kept')), hide: ids(named.filter(isHidden)), show: ids(named.filter((image) => !isDecided(image))) };
+  return { keep: ids(named.filter(({ decision }) => decision === 'kept')), hide: ids(named.filter(isHidden)), unhide: ids(named.filter((image) => !isDecided(image))) };
 }

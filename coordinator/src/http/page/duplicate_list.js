@@ -66,8 +66,8 @@ export class GroupList {
     group.images = images;
   }
 
-  /** `how`: hide or show. Calls `tell(ids)` for those that are done.
-   * @param {'hide' | 'show'} how @param {string[]} ids @param {(ids: string[]) => void} tell @returns {Promise<undefined>} */
+  /** `how`: hide or unhide. Calls `tell(ids)` for those that are done.
+   * @param {'hide' | 'unhide'} how @param {string[]} ids @param {(ids: string[]) => void} tell @returns {Promise<undefined>} */
   async decideMany(how, ids, tell = () => {}) {
     for (let i = 0; i < ids.length; i += MOST) {
       const some = ids.slice(i, i + MOST);
@@ -77,7 +77,7 @@ export class GroupList {
   }
 
   /** Hides all proposed images of the class, or shows all hidden ones, until `isStopped()`.
-   * @param {'hide' | 'show'} how @param {(ids: string[]) => void} tell @param {() => boolean} isStopped */
+   * @param {'hide' | 'unhide'} how @param {(ids: string[]) => void} tell @param {() => boolean} isStopped */
   async decideAll(how, tell, isStopped) {
     let token = '';
     do {

@@ -38,10 +38,10 @@ class DuplicatesView {
     this.review = new Review({ act: (...all) => this.#act(...all), done: (...all) => this.#done(...all), undo: () => this.#undo(), rejoin: () => this.#rejoin() });
     this.tabs = KINDS.map((kind) => el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CLASSES[kind][0]), ' ', el('small')));
     this.open = el('input', { id: 'undecided', type: 'checkbox', checked: true, onchange: () => this.#load(this.list?.kind) });
-    this.all = Object.fromEntries(/** @type {const} */ (['hide', 'show']).map((how) => [how, el('button', { id: `${how}-all`, className: 'plain', onclick: () => this.#decideAll(how) })]));
+    this.all = Object.fromEntries(/** @type {const} */ (['hide', 'unhide']).map((how) => [how, el('button', { id: `${how}-all`, className: 'plain', onclick: () => this.#decideAll(how) })]));
     root.replaceChildren(
       el('div', { className: 'top' }, el('div', {}, this.title, this.lead), el('nav', { 'aria-label': 'Kinds of duplicates' }, ...this.tabs), this.finder.root),
-      el('div', { className: 'class' }, this.meaning, el('p', { className: 'acts' }, this.last, this.all.hide, this.all.show, el('label', {}, this.open, 'Only undecided'))),
+      el('div', { className: 'class' }, this.meaning, el('p', { className: 'acts' }, this.last, this.all.hide, this.all.unhide, el('label', {}, this.open, 'Only undecided'))),
       this.problem, this.review.root);
     root.className = 'loading';
     addEventListener('keydown', (event) => {
@@ -117,7 +117,7 @@ class DuplicatesView {
     write(this.meaning, CLASSES[kind][1]);
     const { image_count: n, hidden_count: hidden } = of(kind);
     Object.assign(this.all.hide, { textContent: 'Hide all that are proposed', hidden: kind === 'another_shot', ariaDisabled: n === hidden });
-    Object.assign(this.all.show, { textContent: 'Show all again', ariaDisabled: !hidden });
+    Object.assign(this.all.unhide, { textContent: 'Show all again', ariaDisabled: !hidden });
   }
 
   async #found() {
@@ -171,7 +171,7 @@ class DuplicatesView {
   }
 
   /** A second click stops it.
-   * @param {'hide' | 'show'} how */
+   * @param {'hide' | 'unhide'} how */
   #decideAll(how) {
     const [list, button] = [sure(this.list), this.all[how]];
     this.stopped = this.busy;
@@ -189,7 +189,7 @@ class DuplicatesView {
         await list.decideAll(how, tell, () => this.stopped);
         if (!ids.length) this.#done('Nothing is left for that.');
       } finally {
-        if (ids.length) this.#done(words(), () => list.decideMany(how === 'hide' ? 'show' : 'hide', ids));
+        if (ids.length) this.#done(words(), () => list.decideMany(how === 'hide' ? 'unhide' : 'hide', ids));
         if (ids.length) await this.#load(this.list?.kind);
       }
     });

@@ -105,6 +105,6 @@ interface Thumbnail {
 /** `order`: the ids of its images, as they were first shown. */
 type Group = Rest.DuplicateGroup & { order?: string[] };
 /** The request that decides about duplicates. */
-interface Decision { keep?: string[]; hide?: string[]; show?: string[]; reset?: string[]; not_duplicates?: { ids: string[] }[] }
+interface Decision { keep?: string[]; hide?: string[]; unhide?: string[]; reset?: string[]; not_duplicates?: { ids: string[] }[] }
 /** Takes a change back, and returns whether the page is up to date then. */
 type Undo = () => Promise<boolean | undefined>;

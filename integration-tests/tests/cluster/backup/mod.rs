@@ -76,7 +76,7 @@ impl Backups {
     }
 
     /// Runs a command that must fail, and say `expected`.
-    async fn fail(&self, cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<()> {
+    pub(crate) async fn fail(&self, cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<()> {
         failed(&self.run(cluster, arguments).await?, expected).with_context(|| format!("{arguments:?}"))
     }
 }

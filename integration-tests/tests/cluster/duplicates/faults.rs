@@ -103,7 +103,7 @@ async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result
         (vec!["0-small.jpg".to_owned()], DecideDuplicatesRequest { collection: "photos".into(), ..Default::default() });
     let hide = DecideDuplicatesRequest { hide: ids.clone(), request_id: request_id(), ..about.clone() };
     raw.decide_duplicates(hide.clone()).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { show: ids, ..about }).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { unhide: ids, ..about }).await?;
     raw.decide_duplicates(hide).await?;
     let counts = omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new()).await?.counts;
     ensure!(counts.iter().all(|count| count.hidden_count == 0), "{counts:?}");

@@ -87,7 +87,7 @@ async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
     let jobs = home.json("jobs")?;
     ensure!(jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow", "{jobs}");
 
-    home.says("jobs resume 1", "fill slow")?;
+    home.says("jobs resume 1", "backfill slow")?;
     home.says("jobs wait 1", "slow has seen every image in photos (6)")?;
     home.says("jobs cancel 1", "cancelled")?;
     home.fails("jobs wait 1", "was cancelled")?;

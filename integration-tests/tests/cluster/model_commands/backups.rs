@@ -57,11 +57,11 @@ async fn a_restore_goes_on_with_a_model_that_had_not_seen_all_images() -> Result
     home.says("index pictures", "6 new")?;
     home.says("collection add-model photos tiny/dinov2", "no thumbnail")?;
     home.says("backup photos --to backup", "6 images")?;
-    home.says("restore --from backup --as again", "job 2 fills it")?;
+    home.says("restore --from backup --as again", "job 2 backfills it")?;
     home.says("jobs wait 2", "6 images have no thumbnail")?;
     home.says("index pictures -c again", "6 with new embeddings")?;
     let done = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
-    ensure!(done.contains("It is the default now"), "{done}");
+    ensure!(done.contains("The default is efficientnet-lite0"), "{done}");
     Ok(())
 }
 

@@ -97,7 +97,7 @@ async fn whole_class(browser: &mut Browser) -> Result<()> {
     click(browser, "#hide-all").await?;
     shows(browser, "").await?;
     finds(browser, "a,b,b2,c,c2").await?;
-    click(browser, "#show-all").await?;
+    click(browser, "#unhide-all").await?;
     shows(browser, "a Keep,a <i>2 To hide").await?;
     finds(browser, ALL).await
 }

@@ -81,6 +81,15 @@ async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> 
             ensure!(ids == ["wanted"], "the restored subscription {name} has events of {ids:?}");
         }
     }
+
+    let resume = ["restore", "--from", &place, "--as", "again", "--resume"];
+    omma.delete_images("again", vec!["unwanted".into(), "wanted".into()]).await?;
+    omma.delete_subscription("again", "own").await?;
+    let (collection, subscription, image_id) = ("again".into(), "own".into(), "long".into());
+    let other =
+        CreateSubscriptionRequest { collection, subscription, image_id, min_score: Some(0.5), ..Default::default() };
+    omma.create_subscription(other).await?;
+    backups.fail(cluster, &resume, "another subscription of the same name").await?;
     Ok(())
 }
 

@@ -137,6 +137,12 @@ impl Sort<'_> {
         let found = search(self.omma, NAME, query::text("a", 9)).await?;
         let takes_words = found.fields == ["whole"] || found.fields == ["published"];
         ensure!(found.hits.len() == IDS.len() && takes_words, "by words: {found:?}");
+        if self.base == "whole" {
+            let found = search(self.omma, NAME, query::using(query::text("a", 9), [(self.field, 1.0)])).await?;
+            ensure!(found.fields == [self.base], "words must go to the model: {found:?}");
+            let found = search(self.omma, NAME, query::stored("scene", 9)).await?;
+            ensure!(found.hits[0].scores.contains_key(REGIONS), "the regions are ignored: {found:?}");
+        }
         Ok(())
     }
 

@@ -1,11 +1,12 @@
 //! Hiding an image writes a few bytes, and makes no search dearer.
 
 use anyhow::{Context, Result, ensure};
-use omma_client::{Omma, image_from_embedding, query};
+use omma_client::{Omma, filter, image_from_embedding, query};
+use omma_common::duplicates::state::{HIDDEN, KIND};
 use omma_integration_tests::admin;
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
-use omma_proto::v1::DecideDuplicatesRequest;
+use omma_proto::v1::{CreateSubscriptionRequest, DecideDuplicatesRequest};
 
 use super::{about, found_ids, group_duplicates, start, store};
 
@@ -45,7 +46,7 @@ async fn hiding_rewrites_no_image() -> Result<()> {
         omma.decide_duplicates(DecideDuplicatesRequest { hide: copies.clone(), ..about(NAME) }).await?;
         least = least.min((written(&cluster)? - before) / PAIRS);
         ensure!(found_ids(&omma, NAME, query::stored("0", 100)).await?.len() == PAIRS - 1, "they are not hidden");
-        omma.decide_duplicates(DecideDuplicatesRequest { show: copies.clone(), ..about(NAME) }).await?;
+        omma.decide_duplicates(DecideDuplicatesRequest { unhide: copies.clone(), ..about(NAME) }).await?;
     }
     ensure!(least < 4_000, "hiding has written {least} bytes for each image");
     let status = cluster.status().await?;
@@ -80,5 +81,31 @@ async fn hidden_images_repeat_no_search_beside_writes() -> Result<()> {
     }
     let now = counts().await?;
     ensure!(now == (asked, searched + SEARCHES as f64), "{now:?} after {asked} and {searched}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_read_or_deletion_takes_the_last_image_of_a_group_for_a_copy() -> Result<()> {
+    let (cluster, omma) = start("hiding_last", 2).await?;
+    let hide = pairs(&cluster, &omma, 64).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) }).await?;
+    omma.delete_images(NAME, vec!["0".into()]).await?;
+    let counts = omma.count_images(NAME, None, vec![HIDDEN.into()], 0).await?;
+    ensure!(counts.attributes[0].values.iter().map(|one| one.image_count).eq([PAIRS as u64 - 1]), "{counts:?}");
+
+    let watch = CreateSubscriptionRequest {
+        collection: NAME.into(),
+        subscription: "shown".into(),
+        image_id: "1".into(),
+        min_score: Some(0.9),
+        filter: Some(filter::not(filter::exists(HIDDEN))),
+        ..Default::default()
+    };
+    ensure!(omma.create_subscription(watch).await.is_err_and(|error| error.to_string().contains(HIDDEN)));
+    let refused = omma.delete_matching(NAME, filter::exists(KIND), |_| {}).await;
+    ensure!(refused.is_err_and(|error| error.to_string().contains(HIDDEN)), "it would delete 0-copy");
+    omma.delete_matching(NAME, filter::exists(HIDDEN), |_| {}).await?;
+    let left = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
+    ensure!(left.len() == PAIRS && left.contains("0-copy"), "{left:?}");
     Ok(())
 }

@@ -1,7 +1,9 @@
 use omma_common::schema::source;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
-use omma_proto::internal::v1::{AddField, DropField, MarkCollectionDeleting, MetadataCommand, RemoveCollection};
+use omma_proto::internal::v1::{
+    AddField, DropField, MarkCollectionDeleting, MetadataCommand, RemoveCollection, UpdateCollection,
+};
 use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
 use super::*;
@@ -100,7 +102,7 @@ fn a_vector_takes_over_once_every_slot_is_filled() {
 }
 
 #[test]
-fn a_restored_field_that_is_unfinished_takes_over_only_after_its_backfill() {
+fn a_restored_field_that_is_unfinished_does_not_take_over() {
     let mut c = Cluster::new();
     c.0.collections.clear();
     // A restore creates each field in the state that it had.
@@ -109,7 +111,17 @@ fn a_restored_field_that_is_unfinished_takes_over_only_after_its_backfill() {
     let job = c.add(false).unwrap();
     assert_eq!(c.drop("old"), Err(MetadataRefusal::FieldInUse));
     c.finish(job, (0, 4095), 0);
-    assert_eq!(c.stand(job), (JobState::Done, "new"));
+    assert_eq!(c.stand(job), (JobState::Done, "old"));
+}
+
+#[test]
+fn a_default_that_is_chosen_during_a_backfill_stays() {
+    let mut c = Cluster::new();
+    let job = c.add(false).unwrap();
+    let choice = UpdateCollection { name: "c".into(), default_field: Some("old".into()), ..Default::default() };
+    c.run(Command::UpdateCollection(choice)).unwrap();
+    c.finish(job, (0, 4095), 0);
+    assert_eq!(c.stand(job), (JobState::Done, "old"));
 }
 
 #[test]
@@ -170,11 +182,11 @@ fn regions_belong_to_a_vector_and_are_never_the_default() {
     let job = cluster.run(regions("new", "parts")).unwrap();
     assert_eq!(cluster.run(regions("new", "parts")), Ok(job));
     assert_eq!(cluster.run(regions("new", "again")), Err(MetadataRefusal::FieldExists));
-    let collection = cluster.0.collections[0].collection.as_mut().unwrap();
-    let parts = collection.fields[2].id;
-    fields::complete(collection, parts);
+    let entry = &mut cluster.0.collections[0];
+    fields::complete(entry, entry.last_field_id);
+    let collection = entry.collection.as_ref().unwrap();
     assert_eq!((collection.fields[2].state(), collection.default_field.as_str()), (FieldState::Ready, "old"));
-    assert_eq!(fields::set_default(collection, "parts"), Err(MetadataRefusal::FieldNotFound));
+    assert_eq!(fields::choose_default(entry, "parts"), Err(MetadataRefusal::FieldNotFound));
     assert_eq!(cluster.drop("old"), Err(MetadataRefusal::FieldInUse));
     cluster.drop("new").unwrap();
     assert_eq!(cluster.0.collections[0].collection.as_ref().unwrap().fields.len(), 1);

@@ -74,7 +74,10 @@ fn too_few(found: &pb::LearnProjectionResponse) -> Option<String> {
     let mut problem =
         format!("names {images} usable images in {classes} classes; learning needs {MIN_IMAGES} in {MIN_CLASSES}");
     if let Some(first) = found.unknown_ids.first() {
-        problem += &format!(". {} ids, such as {first:.40?}, are of no image", found.unknown_count);
+        problem += &format!(
+            ". {} ids, such as {first:.40?}, are of no image with the field {:?}",
+            found.unknown_count, found.input
+        );
     }
     if found.single_count > 0 {
         problem += &format!(". {} classes have only one image", found.single_count);
