@@ -4,6 +4,8 @@ use omma_client::proto::filter::Condition;
 use omma_client::proto::range_condition::{Lower, Upper};
 use omma_client::proto::{AttributeValue, Filter, Image, Query};
 use omma_client::{ClientError, ListOptions, Omma, SearchOptions, filter};
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::v1::query::Target;
 
 use crate::exit::CliError;
 use crate::output::note;
@@ -38,7 +40,10 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
         let id = &nearest.id;
         return Ok(format!("No image is similar enough: the best, {id}, has a {what} of {has:.4}, less than {asked}."));
     }
-    let Some(wanted) = &query.filter else { return Ok("There is no other image.".into()) };
+    let Some(wanted) = &query.filter else {
+        let has_words = matches!(query.target, Some(Target::Text(_)));
+        return Ok(if has_words { "No image fits these words." } else { "There is no other image." }.into());
+    };
     let why = wrong_name(omma, collection, compared(wanted)).await?;
     Ok(why.unwrap_or_else(|| "No other image satisfies the filter.".into()))
 }
@@ -68,6 +73,10 @@ async fn wrong_name(
     for (attribute, value) in names.into_iter().take(ATTRIBUTES) {
         let having = some(Some(filter::exists(attribute))).await?;
         if having.is_empty() {
+            let described = omma.get_collection(collection).await?;
+            if Schema::from(&described).named(attribute).is_some_and(FieldView::is_scalar) {
+                return Ok(Some(format!("No image has a value of {attribute} yet: see `omma jobs`.")));
+            }
             return Ok(Some(no_such_attribute(attribute, &some(None).await?)));
         }
         if let Some(why) = value.and_then(|value| other_type(attribute, value, &having)) {

@@ -61,7 +61,7 @@ def test_bad_rows_fail_alone(vectors: omma.Collection, tmp_path: Path) -> None:
     others = {"image": [None] * 5 + [b"x", None, None], "sizes": [None] * 6 + [[1], None]}
     report = vectors.ingest(write(tmp_path / "a.parquet", id=[*"abcd", None, *"fgh"], embedding=embeddings, **others))
     assert sorted(failure.id for failure in report.failed) == [*"abcd", "entry 4", *"fg"]
-    assert contents(vectors)[0][0] == "h" and [*contents(vectors)[0][2]] == [0, 1]
+    assert contents(vectors)[0][0] == "h" and [*contents(vectors)[0][2]["default"]] == [0, 1]
 
 
 def test_tensors_in_a_folder_of_parts(vectors: omma.Collection, tmp_path: Path) -> None:
@@ -100,7 +100,8 @@ def test_pictures_in_several_files(db: omma.Client, photos: omma.Collection, fol
     copy = db.collection("parquet-pictures", create=True)
     assert copy.ingest(a).created == copy.count("width > 0") == 4
     for copied, original in zip(contents(copy), contents(photos), strict=True):
-        assert copied[:2] == original[:2] and copied[2] == pytest.approx(original[2], abs=1e-7)
+        assert copied[:2] == original[:2]
+        assert [*copied[2].values()] == [pytest.approx(numbers, abs=1e-7) for numbers in original[2].values()]
 
 
 def test_round_trip(db: omma.Client, vectors: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -23,7 +23,7 @@ pub(crate) async fn count(
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let mut counted = count_stored(reader, filter, attributes, max_values).await?;
     // Not all images with the mark are hidden.
-    if let Some(marked) = counted.attributes.iter_mut().find(|counts| counts.attribute == HIDDEN) {
+    for marked in counted.attributes.iter_mut().filter(|counts| counts.attribute == HIDDEN) {
         let hidden = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
         let exact = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], max_values).await?;
         marked.values = exact.attributes.into_iter().flat_map(|counts| counts.values).collect();

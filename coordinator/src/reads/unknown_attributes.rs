@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use omma_common::duplicates::state::HIDDEN;
 use omma_common::filter::exists;
+use omma_common::schema::FieldView;
 use omma_proto::v1::Filter;
 
 use crate::reads::count::count;
@@ -21,8 +22,10 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// collection, where each attribute is still to come.
 pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
+    let is_attribute =
+        |name: &String| name != HIDDEN && !reader.collection.schema().named(name).is_some_and(FieldView::is_scalar);
     let (needed, deadline): (Vec<_>, _) =
-        (needed.into_iter().filter(|name| name != HIDDEN).take(MOST).collect(), reader.context.deadline);
+        (needed.into_iter().filter(is_attribute).take(MOST).collect(), reader.context.deadline);
     let context = &reader.context.with_deadline(deadline.within(PATIENCE.min(deadline.left() / 2)));
     let reader = GroupReader { context, ..reader };
     let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(name)))).collect::<Vec<_>>()).await;

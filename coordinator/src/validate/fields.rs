@@ -62,7 +62,7 @@ pub(crate) fn new_field(path: &str, new: Field, within: Surroundings) -> Result<
         ));
     }
     new.name = if given.name.is_empty() { usual_name(&new, schema) } else { given.name };
-    check_name(&at("name"), schema.view(&new))?;
+    check_name(&at("name"), schema.view(&new), &within.collection.expiry_attribute)?;
     let state = if given.state == FieldState::Backfilling as i32 { FieldState::Backfilling } else { FieldState::Ready };
     Ok(Field { background: given.background, state: state.into(), ..new })
 }
@@ -163,11 +163,11 @@ fn usual_name(new: &Field, schema: Schema) -> String {
 }
 
 /// Refuses a name that means something else to an update or a filter.
-fn check_name(path: &str, new: FieldView) -> Result<(), ApiError> {
+fn check_name(path: &str, new: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
     collection_name(path, &new.name)?;
     if new.name == built_in::ATTRIBUTES_MASK
         || new.name.starts_with(built_in::PREFIX)
-        || (new.is_scalar() && file_attributes::is_known(&new.name))
+        || (new.is_scalar() && (file_attributes::is_known(&new.name) || new.name == expiry_attribute))
     {
         return Err(ApiError::field(
             path,

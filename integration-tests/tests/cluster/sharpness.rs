@@ -10,7 +10,7 @@ use omma_integration_tests::admin;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::pictures::{png, scene};
 use omma_integration_tests::ports::free_port;
-use omma_proto::v1::{Field, ImageOrder, JobState};
+use omma_proto::v1::{CreateSubscriptionRequest, Field, ImageOrder, JobState};
 use serde_json::Value;
 
 use crate::backup::Backups;
@@ -67,5 +67,39 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
     omma.drop_field("photos", "sharpness").await?;
     ensure!(ranked(&omma, "photos", "sharpness >= 0").await?.is_empty(), "filters see a dropped field");
     omma.add_field("photos", Field { source: "sharpness".into(), ..Field::default() }).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_is_missing_deletes_nothing_and_makes_no_event() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::single("sharpness_missing")).await?;
+    let omma = Omma::connect(cluster.address()?).await?;
+    omma.create_collection("photos", None).await?;
+    put(&cluster, "photos", "blurred", &blur(&scene(1), 5.0)).await?;
+    let field = |name: &str, background| Field {
+        name: name.into(),
+        source: "sharpness".into(),
+        background,
+        ..Field::default()
+    };
+    let job = omma.add_field("photos", field("now", false)).await?.job_id;
+    cluster.client()?.wait_for_job(job, PATIENCE).await?;
+    omma.pause_job(omma.add_field("photos", field("later", true)).await?.job_id).await?;
+    put(&cluster, "photos", "sharp", &scene(1)).await?;
+
+    let refused = omma.delete_matching("photos", filter::parse("not later >= 0.5")?, |_| {}).await;
+    ensure!(refused.is_err_and(|error| error.to_string().contains("and exists(later)")));
+    omma.delete_matching("photos", filter::parse("not later >= 0.5 and exists(later)")?, |_| {}).await?;
+    omma.get_image("photos", "sharp", &Default::default()).await?;
+
+    let watch = async |condition: &str| {
+        let (collection, subscription, image_id) = ("photos".into(), "sharp".into(), "sharp".into());
+        let filter = Some(filter::parse(condition)?);
+        let request = CreateSubscriptionRequest { collection, subscription, image_id, filter, ..Default::default() };
+        anyhow::Ok(omma.create_subscription(request).await?)
+    };
+    ensure!(watch("later > 0.5").await.is_err_and(|error| error.to_string().contains("after an image is stored")));
+    watch("not now < 0.5").await?;
+    ensure!(omma.drop_field("photos", "now").await.is_err_and(|error| error.to_string().contains("subscription")));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{GroupRequestHeader, RequestIdentity};
-use prost::{Message, Name};
+use prost::Name;
 
 use crate::cluster_map::Collection;
 use crate::context::Context;

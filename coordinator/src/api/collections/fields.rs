@@ -11,6 +11,7 @@ use omma_proto::v1 as pb;
 
 use super::define::Means;
 use crate::api::call::propose::change;
+use crate::api::call::refusals::refused;
 use crate::api::call::request_id::identity;
 use crate::api::subscriptions::manage::announce;
 use crate::cluster_map::Collection;
@@ -19,7 +20,7 @@ use crate::context::Context;
 use crate::reads::count::count;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
-use crate::validate;
+use crate::validate::{self, filter};
 
 pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
@@ -64,12 +65,18 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     let pb::DropFieldRequest { collection: name, field, request_id: _ } = request;
     validate::collection_name("collection", &name)?;
     validate::collection_name("field", &field)?;
-    let is_filtered = |known: &Collection| known.schema().named(&field).is_some_and(FieldView::is_scalar);
-    let was_filtered = context.cluster().map().await?.collection(&name).is_some_and(|known| is_filtered(known));
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let filtered = map.collection(&name).filter(|known| known.schema().named(&field).is_some_and(FieldView::is_scalar));
+    let watched = filtered.into_iter().flat_map(|known| map.subscriptions(known.entry.uid));
+    if watched.flat_map(|entry| &entry.filter).any(|own| filter::find_attribute(own, |one| one == field).is_some()) {
+        return Err(refused(node::MetadataRefusal::FieldNeeded, &name));
+    }
     let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
     let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
     // Filters see its values until the groups know. A group that is away finds out by itself.
-    if was_filtered && let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid) {
+    if filtered.is_some()
+        && let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid)
+    {
         let briefly = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
         let _ = announce(&briefly, now, 0).await;
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
+use omma_common::schema::FieldView;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
@@ -117,6 +118,11 @@ pub(crate) async fn update(
         keep_gps,
         request_id: _,
     } = request;
+    let map = context.cluster().map().await?;
+    let namesake = map.collection(&name).and_then(|known| known.schema().named(expiry_attribute.as_ref()?));
+    if namesake.is_some_and(FieldView::is_scalar) {
+        return Err(ApiError::field("expiry_attribute", "is the name of a field that Omma computes: choose another"));
+    }
     let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_field, keep_gps };
     let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })

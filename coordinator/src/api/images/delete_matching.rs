@@ -7,8 +7,10 @@ use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::ApiError;
 use omma_common::filter::exists;
 use omma_common::retry::Backoff;
+use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::StartDeletion;
 use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{self as pb, JobState};
 
 use crate::api::call::propose::propose;
@@ -33,10 +35,7 @@ pub(crate) async fn delete_matching_images(
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
     let wanted = &filter::read("filter", request.filter.as_ref())?.ok_or_else(missing)?;
-    if let Some(name) = filter::find_attribute(wanted, is_finding) {
-        let problem = "which holds even for the last image of a group: hide the copies, and delete by";
-        return Err(ApiError::field("filter", format!("has {name}, {problem} `{HIDDEN} = true`")));
-    }
+    check_safe(collection.schema(), wanted)?;
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
@@ -61,6 +60,31 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
         if job.state() != JobState::Running || !backoff.sleep(until).await {
             return Ok(job);
         }
+    }
+}
+
+/// Refuses a filter that may hold for other images than its words say.
+fn check_safe(schema: Schema, wanted: &pb::Filter) -> Result<(), ApiError> {
+    if let Some(name) = filter::find_attribute(wanted, is_finding) {
+        let problem = "which holds even for the last image of a group: hide the copies, and delete by";
+        return Err(ApiError::field("filter", format!("has {name}, {problem} `{HIDDEN} = true`")));
+    }
+    // Omma may not have computed the value yet, and the field may be dropped while the job runs.
+    let is_unsure = |name: &String| schema.named(name).is_some_and(FieldView::is_scalar) && !demands(wanted, name);
+    filter::attributes(wanted, true).into_iter().find(is_unsure).map_or(Ok(()), |name| {
+        let problem = "so that it holds for images that lack a value: add";
+        Err(ApiError::field(
+            "filter",
+            format!("negates a condition on the field {name}, {problem} `and exists({name})`"),
+        ))
+    })
+}
+
+/// Whether a filter says that the attribute must exist.
+fn demands(wanted: &pb::Filter, name: &str) -> bool {
+    match &wanted.condition {
+        Some(Condition::AllOf(all)) => all.filters.iter().any(|part| demands(part, name)),
+        _ => *wanted == exists(name),
     }
 }
 

@@ -78,9 +78,15 @@ async fn entry(
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
     let (reader, query) = (GroupReader { context, collection, freshness: &Freshness::linearizable() }, query(request)?);
     let plan = search::plan(reader, QUERY, &query).await.map_err(of_request)?;
-    let is_of_duplicates = |name: &str| name == HIDDEN || is_finding(name);
-    if let Some(name) = plan.query.filter.as_ref().and_then(|own| filter::find_attribute(own, is_of_duplicates)) {
-        return Err(ApiError::field("filter", format!("has {name}, which a put does not know: leave it out")));
+    let is_late = |name: &str| {
+        let field = collection.schema().named(name);
+        name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.is_scalar() && field.follows_writes())
+    };
+    if let Some(name) = plan.query.filter.as_ref().and_then(|own| filter::find_attribute(own, is_late)) {
+        return Err(ApiError::field(
+            "filter",
+            format!("has {name}, which is computed after an image is stored: leave it out"),
+        ));
     }
     let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
