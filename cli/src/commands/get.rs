@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use omma_client::ReadOptions;
 use omma_client::proto::{Consistency, Image};
+use omma_common::schema::built_in;
 use serde_json::json;
 
 use super::Context;
@@ -76,7 +77,8 @@ pub(super) fn table(images: &[Image]) -> String {
             [] => "(put as an embedding)".to_owned(),
             digest => hex(&digest[..digest.len().min(8)]) + "…",
         };
-        let known = BTreeMap::from_iter(image.fields.iter().chain(&image.attributes));
+        let added = image.fields.iter().filter(|(name, _)| !name.starts_with(built_in::PREFIX));
+        let known = BTreeMap::from_iter(added.chain(&image.attributes));
         table.row([image.id.clone(), digest, json!(known).to_string()]);
     }
     table.render()

@@ -1,22 +1,16 @@
 //! The fields of collections. Pure.
 
 use omma_common::ids::{FieldId, check_collection_name};
-use omma_common::limits::{
-    MAX_DIMENSION, MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_PROJECTIONS, MAX_VECTOR_FIELDS,
-};
+use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_PROJECTIONS, MAX_VECTOR_FIELDS};
 use omma_common::models::computes;
 use omma_common::schema::built_in::LAST_RESERVED;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRefusal, Origin};
-use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection, VectorSpace};
+use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Projection};
 
 use super::effect::{Applied, Effect, live_entry};
 use super::{jobs, models, subscriptions};
-
-pub(super) fn is_valid_space(space: &VectorSpace) -> bool {
-    !space.id.is_empty() && (1..=MAX_DIMENSION).contains(&space.dimension)
-}
 
 /// Adds a field to the collection of `entry`, or finds that it has this one. Returns its id.
 pub(super) fn insert(entry: &mut CollectionEntry, models: &[Model], new: Field) -> Result<FieldId, MetadataRefusal> {
@@ -54,7 +48,7 @@ fn check(new: FieldView, models: &[Model], without_thumbnails: bool) -> Result<(
     };
     let is_valid = check_collection_name(&new.name).is_ok()
         && if new.has_embeddings() {
-            new.vector_space.as_ref().is_some_and(is_valid_space)
+            new.vector_space.as_ref().is_some_and(models::is_valid_space)
         } else {
             new.is_scalar() && new.vector_space.is_none()
         }

@@ -1,12 +1,11 @@
 //! The models of the cluster. Pure.
 
 use omma_common::ids::check_collection_name;
-use omma_common::limits::MAX_MODELS;
+use omma_common::limits::{MAX_DIMENSION, MAX_MODELS};
 use omma_proto::internal::v1::{Metadata, MetadataRefusal};
-use omma_proto::v1::Model;
+use omma_proto::v1::{Model, VectorSpace};
 
 use super::effect::Changed;
-use super::fields::is_valid_space;
 
 /// Adds a model. Two models never have the same name, or the same vector space.
 pub(super) fn put(metadata: &mut Metadata, model: Model) -> Changed {
@@ -40,4 +39,8 @@ pub(super) fn delete(metadata: &mut Metadata, name: &str) -> Changed {
 pub(super) fn release(metadata: &mut Metadata, name: &str) {
     // A refusal says that it is needed.
     let _ = delete(metadata, name);
+}
+
+pub(super) fn is_valid_space(space: &VectorSpace) -> bool {
+    !space.id.is_empty() && (1..=MAX_DIMENSION).contains(&space.dimension)
 }

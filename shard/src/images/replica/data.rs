@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{StoredCollection, StoredSlots};
@@ -13,15 +13,15 @@ use super::collections::Collections;
 use super::digest_history::DigestHistory;
 use super::generations::{checkpoints_of, state_table};
 use super::preload::Preloaded;
-use super::published::{Published, Retired};
 use crate::format::{open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
-use crate::images::indexes::cache::CachePart;
+use crate::images::indexes::cache::{CachePart, ValuePlace};
 use crate::images::indexes::checkpoint;
+use crate::images::indexes::vector::VectorIndex;
 use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
-use crate::store::{Batch, Store, Table};
+use crate::store::{Batch, Store, Table, TableView};
 
 /// One generation of a replica's state. Installing a snapshot begins a new generation.
 pub(in crate::images) struct ReplicaData {
@@ -48,6 +48,22 @@ pub(in crate::images) struct ReplicaData {
     pub(in crate::images) forgotten: AtomicU64,
 }
 
+/// The moment that new reads see.
+pub(super) struct Published {
+    pub(super) applied: u64,
+    pub(super) slots: Arc<Slots>,
+    /// The table at that moment, while a batch is written. It is not kept for longer: see [`crate::store::Table::view`].
+    pub(super) table: Option<TableView>,
+    /// Each read of vector indexes has a clone.
+    pub(super) lease: Arc<()>,
+}
+
+/// Values that are only left in their vector indexes for the reads that have a lease.
+pub(super) struct Retired {
+    pub(super) lease: Weak<()>,
+    pub(super) values: Vec<(Weak<VectorIndex>, ValuePlace)>,
+}
+
 impl ReplicaData {
     /// Opens or creates a generation, with the indexes from `preloaded` where it has them.
     pub(super) fn open(
@@ -61,13 +77,14 @@ impl ReplicaData {
         let applied = table.get(keys::APPLIED)?.map_or(Ok(0), |v| open_u64("index", &v))?;
         let slots = table.get(keys::SLOTS)?.map_or(Ok(StoredSlots::default()), |v| open_message("slots", &v))?;
         let removed = table.get(keys::REMOVED)?.map_or(Ok(0), |v| open_u64("size of removed data", &v))?;
+        let slots = Arc::new(Slots::from_stored(slots));
         let data = Self {
             generation,
             config: config.clone(),
             checkpoints: checkpoints_of(store.path(), group, generation),
             collections: Collections::default(),
             apply_lock: Mutex::default(),
-            published: Mutex::new(Published::new(applied, Slots::from_stored(slots))),
+            published: Mutex::new(Published { applied, slots, table: None, lease: Arc::default() }),
             retired: Mutex::default(),
             digest_history: Mutex::default(),
             cache: config.record_cache.part(),

@@ -14,7 +14,7 @@ use omma_common::schema::values;
 use omma_index::attributes::AttributeIndex;
 use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredValue};
 
-use super::data::ReplicaData;
+use super::data::{ReplicaData, Retired};
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::indexes::cache::ValuePlace;
@@ -24,28 +24,6 @@ use crate::images::store::documents::{open_embeddings, values_from};
 use crate::images::store::keys::Version;
 use crate::images::store::slots::Slots;
 use crate::store::{Batch, TableView};
-
-/// The moment that new reads see.
-pub(super) struct Published {
-    applied: u64,
-    slots: Arc<Slots>,
-    /// The table at that moment, while a batch is written. It is not kept for longer: see [`crate::store::Table::view`].
-    table: Option<TableView>,
-    /// Each read of vector indexes has a clone.
-    lease: Arc<()>,
-}
-
-impl Published {
-    pub(super) fn new(applied: u64, slots: Slots) -> Self {
-        Self { applied, slots: Arc::new(slots), table: None, lease: Arc::default() }
-    }
-}
-
-/// Values that are only left in their vector indexes for the reads that have a lease.
-pub(super) struct Retired {
-    lease: Weak<()>,
-    values: Vec<(Weak<VectorIndex>, ValuePlace)>,
-}
 
 /// One collection at one moment.
 pub(in crate::images) struct Moment {
