@@ -21,7 +21,7 @@ pub(crate) fn forgets_answer(request_id: &str) -> bool {
     is_on("forgotten-answers") && request_id.bytes().fold(0u8, u8::wrapping_add).is_multiple_of(4)
 }
 
-/// `stale-vectors`: a job's embedding is stored although the image has got another picture since it was computed.
+/// `stale-vectors`: a job's embedding of a picture that is gone by now is stored in the next image.
 pub(crate) fn stores_stale_vectors() -> bool {
     is_on("stale-vectors")
 }

@@ -16,10 +16,9 @@ use super::writer::Writer;
 use crate::broken;
 use crate::group::state_machine::StateError;
 use crate::images::replica::published::IndexChange;
+use crate::images::schema_of;
 use crate::images::store::digest;
-use crate::images::store::documents::Images;
 use crate::images::store::keys::{self, Version};
-use crate::images::{DocId, schema_of};
 
 impl PendingChanges<'_> {
     /// Adds the fields of `new` that are new here, and drops those that were dropped before it was made. Their values are
@@ -71,8 +70,13 @@ impl PendingChanges<'_> {
             return Ok(refused(why));
         }
         let (mut writer, mut effects) = (self.writer(uid), Vec::new());
+        let mut stale = None;
         for (position, (computed, record)) in set.values.iter().zip(records).enumerate() {
-            effects.push(writer.set(keys::version(index, position), set.field_id, computed, record.values)? as i32);
+            let values = stale.take().unwrap_or(record.values);
+            if broken::stores_stale_vectors() && writer.images().record(computed.doc)?.is_none() {
+                stale = Some(values.clone());
+            }
+            effects.push(writer.set(keys::version(index, position), set.field_id, computed, values)? as i32);
         }
         Ok(ImageOutcome { effects, ..ImageOutcome::default() })
     }
@@ -89,7 +93,7 @@ impl Writer<'_, '_> {
     ) -> Result<PutEffect, StateError> {
         let (images, schema) = (self.images(), schema_of(self.collection));
         let Some(input) = schema.fields.get(&field).map(|own| own.input_id) else { return Ok(PutEffect::Unspecified) };
-        let doc = if broken::stores_stale_vectors() { self.next_doc(computed.doc)? } else { computed.doc };
+        let doc = computed.doc;
         let Some(record) = images.record(doc)?.filter(|record| self.slots.is_writable(slot_of(&record.id))) else {
             return Ok(PutEffect::Unspecified);
         };
@@ -105,11 +109,5 @@ impl Writer<'_, '_> {
         }
         self.update(&old, version, old.values.clone().into_iter().chain(new).collect());
         Ok(PutEffect::Replaced)
-    }
-
-    /// The first document from `doc` on. A node that is broken on purpose gives it the value of one that is gone.
-    fn next_doc(&self, doc: DocId) -> Result<DocId, StateError> {
-        let mut following = Images { table: self.staged.table, collection: self.collection }.scan(doc, &[]);
-        Ok(following.next().transpose()?.map_or(doc, |next| next.doc))
     }
 }
