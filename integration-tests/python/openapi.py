@@ -38,7 +38,7 @@ def use_generated_client(url: str, picture: Path) -> None:
     set_alias.sync("live", client=client, body=models.SetAliasBody(collection="photos"))
     stored = put_image.sync("photos", "a.jpg", client=client, body=types.File(picture.read_bytes()))
     assert stored.effect == "created", stored
-    [image] = list_images.sync("live", client=client, embeddings=True).images
+    [image] = list_images.sync("live", client=client, include_embeddings=True).images
     [embedding] = image.embeddings.to_dict().values()
     copy = models.NewImage.from_dict({"embedding": embedding, "attributes": {"price": 5, "tags": ["x"]}})
     put_image.sync("photos", "b.jpg", client=client, body=copy)
