@@ -23,6 +23,8 @@ use crate::tls::{MaybeTlsStream, PeerConfigs, PeerKind, Reloadable};
 const AFTER_FAILURE: Duration = Duration::from_millis(50);
 /// Accepted connections that wait for the server.
 const READY: usize = 64;
+/// Connections that the kernel queues until they are accepted. Tokio asks for 128, and a client beyond those waits a second.
+const BACKLOG: i32 = 4096;
 /// The name of HTTP/1.1 in a TLS handshake (ALPN).
 const HTTP_1: &[u8] = b"http/1.1";
 /// macOS has no hard limit of open files, but may refuse a soft limit above this.
@@ -66,8 +68,9 @@ pub fn listen(
     limits: ConnectionLimits,
 ) -> ReceiverStream<std::io::Result<Connection>> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    // If this fails, the limit stays as it was.
+    // If one of these fails, its limit stays as it was.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(MACOS_OPEN_MAX)), maximum });
+    let _ = rustix::net::listen(&listener, BACKLOG);
     let (ready, connections) = mpsc::channel(READY);
     tokio::spawn(async move {
         tokio::select! {
