@@ -42,6 +42,7 @@ pub mod shutdown;
 pub mod slot;
 #[cfg(feature = "trace")]
 pub mod telemetry;
+pub mod tenant;
 #[cfg(feature = "tls")]
 pub mod tls;
 pub mod topk;
