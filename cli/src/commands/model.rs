@@ -82,7 +82,7 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
 /// Fetches the value of `--model` if it is a recommended model that is not there yet. Other repositories need
 /// `omma model get`, because a mistyped folder looks like one.
 pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
-    // Checking the files of a model that is there would take seconds at each start.
+    // The files of a model that is there are checked when it is loaded.
     let is_missing = |name: &&str| !model.exists() && !models::folder(name).is_some_and(|folder| folder.exists());
     if let Some(name) = model.to_str().filter(|name| models::recommended(name).is_some()).filter(is_missing) {
         fetch_named(name).await?;
@@ -119,12 +119,9 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         CliError::Usage(format!("{} exists, and has {content}; name a new folder with --to", folder.display()))
     })?;
     note(format!("Checking the files of {name} …"));
-    let check = move || match record.damaged_file(&folder) {
-        Some(file) => Err(CliError::Failed(format!(
-            "{file} in {} is missing or damaged: delete that folder, and fetch the model again",
-            folder.display()
-        ))),
-        None => Ok((folder, record)),
+    let check = move || match omma_encoder::check_fetched_model(&folder) {
+        Ok(()) => Ok((folder, record)),
+        Err(damaged) => Err(CliError::Failed(damaged.message)),
     };
     blocking("checking the model's files", check).await?
 }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
 import re
 from pathlib import Path
@@ -26,6 +28,8 @@ _NEEDED = re.compile(
     r"|model(-\d+-of-\d+)?\.safetensors(\.index\.json)?"
     r"|(model|(text|vision)_model(_fp16)?|text_model_quantized|(image|text)_encoder)\.onnx([._]data\w*)?"
 )
+_RECORD = "omma-model.json"
+_HUB_DIGEST = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*/[A-Za-z0-9][\w.-]*", re.ASCII)
 
 
@@ -58,7 +62,7 @@ def fetched_folder(model: str | os.PathLike[str]) -> Path:
     if isinstance(model, str) and _REPOSITORY.fullmatch(repository):
         folder = _cache() / "models" / repository
         # The command writes this file when all others are complete.
-        if (folder / "omma-model.json").is_file():
+        if (folder / _RECORD).is_file():
             return folder
         advice = f"fetch it with the command `omma model get {model}`, then try again"
     message = f"neither the cluster nor this machine has the model {model}"
@@ -88,7 +92,37 @@ def describe(folder: Path) -> list[pb.ModelFile]:
         if not any(path.resolve().is_relative_to(place) for place in places):
             advice = "if that file belongs to the model, copy it there"
             raise invalid_argument(f"{path} is a link to {path.resolve()}, outside the model's folder", advice=advice)
+    _check_intact(folder, paths)
     return sorted((_describe_file(folder, path.relative_to(folder).as_posix()) for path in paths), key=lambda f: f.path)
+
+
+def _check_intact(folder: Path, paths: list[Path]) -> None:
+    """Checks files against the digests that `omma model get` has recorded, or by which the hub's cache names them."""
+    blobs = {path: path.resolve() for path in paths if path.resolve().parent.name == "blobs"}
+    digests = {path: blob.name for path, blob in blobs.items() if _HUB_DIGEST.fullmatch(blob.name)}
+    if (record := folder / _RECORD).is_file():
+        try:
+            recorded = json.loads(read_part(record, 0)).get("files", {})
+            digests |= {folder / name: digest.rpartition(":")[2] for name, digest in recorded.items()}
+        except (ValueError, AttributeError):
+            raise _damaged(record) from None
+    for path, digest in digests.items():
+        if not path.is_file() or not _has_digest(path, digest):
+            raise _damaged(path)
+
+
+def _has_digest(path: Path, digest: str) -> bool:
+    """The hub knows a large file by its SHA-256, and a small one by git's object id."""
+    hasher, size = hashlib.sha256(), path.stat().st_size
+    if len(digest) != 2 * hasher.digest_size:
+        hasher = hashlib.sha1(b"blob %d\0" % size, usedforsecurity=False)
+    for offset in range(0, size, PART_BYTES):
+        hasher.update(read_part(path, offset))
+    return hasher.hexdigest() == digest
+
+
+def _damaged(path: Path) -> Exception:
+    return invalid_argument(f"{path} is missing or damaged", advice="delete the model's folder, and fetch it again")
 
 
 def _describe_file(folder: Path, path: str) -> pb.ModelFile:

@@ -1,6 +1,7 @@
 """Tests several models in a collection, and jobs, with a real server and tiny models."""
 
 import asyncio
+import json
 import re
 import shutil
 from pathlib import Path
@@ -124,6 +125,28 @@ def test_models_come_from_this_machine_only(
     (damaged / "model.safetensors").write_bytes(b"no weights")
     with pytest.raises(errors.PreconditionError, match="UNUSABLE_MODEL"):
         photos.add_model(damaged)
+
+
+@pytest.mark.parametrize("in_hub_cache", [False, True])
+@pytest.mark.parametrize(
+    "digest",
+    [
+        "git:ce013625030ba8dba906f756967f9e9ca394464a",
+        "sha256:5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03",
+    ],
+)
+def test_a_fetched_model_with_a_damaged_file_is_refused(tmp_path: Path, digest: str, in_hub_cache: bool) -> None:
+    weights = tmp_path / "model.safetensors"
+    if in_hub_cache:
+        (tmp_path / "blobs").mkdir()
+        weights.symlink_to(tmp_path / "blobs" / digest.partition(":")[2])
+    else:
+        (tmp_path / "omma-model.json").write_text(json.dumps({"files": {weights.name: digest}}))
+    weights.write_bytes(b"hello\n")
+    assert len(_model_files.describe(tmp_path)) == 1
+    weights.write_bytes(b"hallo\n")
+    with pytest.raises(errors.InvalidArgumentError, match=r"model\.safetensors is missing or damaged"):
+        _model_files.describe(tmp_path)
 
 
 def test_only_the_files_of_the_model_leave_this_machine(tmp_path: Path) -> None:

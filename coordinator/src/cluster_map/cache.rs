@@ -36,6 +36,9 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 /// polls, so that overloaded shard nodes do not take coordinators out of service.
 const DISCONNECTED_AFTER: Duration = Duration::from_secs(10);
 
+/// Scores are divided by the span of their scale. A projection with a narrower one counts as not calibrated.
+const MIN_SCALE_SPAN: f32 = 1e-4;
+
 /// The newest known cluster map and leaders.
 #[derive(Debug)]
 pub(crate) struct ClusterCache {
@@ -99,7 +102,7 @@ impl ClusterCache {
     pub(crate) fn traits(&self, field: FieldView) -> Option<ModelTraits> {
         if let Some(projection) = &field.projection {
             let scale = ScoreScale { unrelated: projection.unrelated_score, alike: projection.match_threshold };
-            let pictures = Some(scale).filter(|scale| scale.alike > scale.unrelated);
+            let pictures = Some(scale).filter(|scale| scale.alike - scale.unrelated >= MIN_SCALE_SPAN);
             return Some(ModelTraits { calibration: Some(Calibration { pictures, texts: None }), takes_words: false });
         }
         self.traits.lock().get(own_space_id(field.space_id())).copied().filter(|_| field.has_model())

@@ -33,6 +33,9 @@ pub(super) fn complete(path: &str, new: Field, schema: Schema) -> Result<Field, 
         let problem = format!("must be a centre and 1 to {from} rows of {from} floats each, all less than 1e9");
         return Err(ApiError::field(at("projection.weights"), problem));
     }
+    if weights[from..].iter().all(|x| !x.is_normal()) {
+        return Err(ApiError::field(at("projection.weights"), "has only rows of zeros, which tell no images apart"));
+    }
     min_score(&at("projection.unrelated_score"), Some(projection.unrelated_score))?;
     min_score(&at("projection.match_threshold"), Some(projection.match_threshold))?;
     let digest = blake3::hash(&projection.weights);

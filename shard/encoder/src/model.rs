@@ -4,6 +4,7 @@ pub(crate) mod calibration;
 mod exporter_configs;
 pub(crate) mod files;
 pub(crate) mod footprint;
+pub(crate) mod integrity;
 pub(crate) mod layout;
 mod preprocessor_config;
 pub(crate) mod projection;
@@ -136,6 +137,7 @@ impl Model {
                 directory.display()
             )));
         }
+        files::check_intact(directory)?;
         let name = directory.canonicalize().ok().and_then(|p| Some(p.file_name()?.to_string_lossy().into_owned()));
         let name = name.unwrap_or_else(|| directory.display().to_string());
         let (graph, preprocessing) = match layout::graph(directory) {

@@ -66,7 +66,7 @@ impl PictureSession {
         Ok(Self { session, input, text_inputs, readout, projection, shape })
     }
 
-    /// Tests the model with one black picture. Returns the dimension of its embeddings.
+    /// Tests the model with a plain picture and a striped one. Returns the dimension of its embeddings.
     pub(crate) fn probe(&mut self) -> Result<u32, Problem> {
         let picture = vec![0.0; self.shape.iter().product()];
         let embedding = self.run(&picture, 1)?.pop().unwrap_or_default();
@@ -75,8 +75,18 @@ impl PictureSession {
         }
         let dimension = embedding.len();
         match u32::try_from(dimension) {
-            Ok(d) if (1..=MAX_DIMENSION).contains(&d) => Ok(d),
+            Ok(d) if (1..=MAX_DIMENSION).contains(&d) => self.check_sees(&embedding).map(|()| d),
             _ => Err(format!("its dimension is {dimension}; 1 to {MAX_DIMENSION} are accepted").into()),
+        }
+    }
+
+    /// Refuses a model that gives a striped picture the embedding of the `plain` one. With it, every hit would score 1.
+    fn check_sees(&mut self, plain: &[f32]) -> Result<(), Problem> {
+        let stripes = Vec::from_iter((0..self.shape.iter().product()).map(|at: usize| (at % 7) as f32 / 6.0));
+        let striped = self.run(&stripes, 1)?.pop().unwrap_or_default();
+        match plain.iter().zip(striped).any(|(a, b)| (a - b).abs() > 1e-6 * a.abs()) {
+            true => Ok(()),
+            false => Err("it does not tell different pictures apart: its weights may be damaged".into()),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use omma_common::error::ApiError;
 
 use super::layout::{self, TextFiles};
-use super::weights;
+use super::{integrity, weights};
 use crate::error::unusable_model;
 use crate::transformer::weight_files;
 
@@ -26,8 +26,19 @@ const SETTINGS: [&str; 8] = [
 /// these is the same model. Blocks.
 ///
 /// # Errors
-/// If the folder has no model, or the model names files that are missing or outside it.
+/// If the folder has no model, or the model names files that are missing or outside it, or a fetched file is damaged.
 pub fn model_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
+    check_intact(folder)?;
+    list(folder)
+}
+
+/// Checks the files whose digests are known. What else is wrong with the model is left to its reader. Blocks.
+pub(super) fn check_intact(folder: &Path) -> Result<(), ApiError> {
+    integrity::check_fetched_model(folder)?;
+    list(folder).iter().flatten().try_for_each(|file| integrity::check_blob(file))
+}
+
+fn list(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let mut files = match layout::graph(folder) {
         Ok(graph) => weights::files(&graph)?,
         Err(no_export) => {

@@ -1,0 +1,130 @@
+//! Checks the files of a fetched model against the digests that the hub has published. Damaged weights usually load and run, and
+//! every embedding that they make would have to be made again.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use omma_common::error::ApiError;
+use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
+use serde::Deserialize;
+
+use crate::error::{no_encoder, unreadable};
+
+/// The file in which `omma model get` records what it has fetched into a folder.
+pub const MODEL_RECORD: &str = "omma-model.json";
+
+/// Hexadecimal digits of the SHA-256 that the hub has of a large file, and of git's object id of a small one.
+const SHA256_DIGITS: usize = 64;
+const GIT_DIGITS: usize = 40;
+
+#[derive(Deserialize)]
+struct Record {
+    /// Digests by paths, as `sha256:DIGITS` or `git:DIGITS`.
+    #[serde(default)]
+    files: BTreeMap<PathBuf, String>,
+}
+
+/// Reads all files that the [`MODEL_RECORD`] of `folder` names, if it has one. Blocks, for seconds if the model is large.
+///
+/// # Errors
+/// If one of them is missing, or is not as it was fetched.
+pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
+    let path = folder.join(MODEL_RECORD);
+    if !path.is_file() {
+        return Ok(());
+    }
+    let record: Record =
+        serde_json::from_slice(&fs::read(&path).map_err(unreadable(&path))?).map_err(|_| damaged(&path))?;
+    record
+        .files
+        .iter()
+        .try_for_each(|(name, digest)| check(&folder.join(name), digest.rsplit(':').next().unwrap_or_default()))
+}
+
+/// Checks a file if it links into the cache of the hub's tools, which names each blob by its digest. Blocks.
+pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
+    let blob = link.read_link().ok().filter(|blob| blob.parent().is_some_and(|store| store.ends_with("blobs")));
+    let is_digest = |name: &&str| {
+        matches!(name.len(), SHA256_DIGITS | GIT_DIGITS) && name.bytes().all(|digit| digit.is_ascii_hexdigit())
+    };
+    blob.as_ref()
+        .and_then(|blob| blob.file_name()?.to_str())
+        .filter(is_digest)
+        .map_or(Ok(()), |digest| check(link, digest))
+}
+
+fn check(path: &Path, digest: &str) -> Result<(), ApiError> {
+    let size = path.metadata().ok().filter(fs::Metadata::is_file).ok_or_else(|| damaged(path))?.len();
+    let mut hasher = Context::new(&SHA256);
+    if digest.len() == GIT_DIGITS {
+        hasher = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+        hasher.update(format!("blob {size}\0").as_bytes());
+    }
+    let mut reader = BufReader::with_capacity(1 << 20, File::open(path).map_err(unreadable(path))?.take(size));
+    while let bytes @ [_, ..] = reader.fill_buf().map_err(unreadable(path))? {
+        hasher.update(bytes);
+        let length = bytes.len();
+        reader.consume(length);
+    }
+    let actual = hasher.finish().as_ref().iter().fold(String::new(), |digits, byte| format!("{digits}{byte:02x}"));
+    if actual == digest { Ok(()) } else { Err(damaged(path)) }
+}
+
+fn damaged(path: &Path) -> ApiError {
+    no_encoder(format!(
+        "{} is missing or damaged: delete the model's folder, and fetch the model again",
+        path.display()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Model, ModelSource};
+
+    const OF_HELLO: [&str; 2] = [
+        "git:ce013625030ba8dba906f756967f9e9ca394464a",
+        "sha256:5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03",
+    ];
+
+    /// A model whose `config.json` is missing.
+    fn model() -> tempfile::TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("model.onnx"), include_bytes!("../../models/fixtures/batch1.onnx")).unwrap();
+        fs::write(folder.path().join("preprocessor_config.json"), crate::model::BUILT_IN_CONFIG).unwrap();
+        folder
+    }
+
+    fn only_hello_is_accepted(folder: &Path) {
+        for content in ["hello\n", "hallo\n", "hello"] {
+            fs::write(folder.join("config.json"), content).unwrap();
+            for error in [crate::model_files(folder).err(), Model::read(&ModelSource::Directory(folder.into())).err()] {
+                let is_named = error.map(|error| error.message.contains("config.json is missing or damaged"));
+                assert_eq!(is_named, (content != "hello\n").then_some(true), "{content:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_fetched_model_with_a_changed_or_missing_file_is_neither_loaded_nor_sent() {
+        for digest in OF_HELLO {
+            let folder = model();
+            fs::write(folder.path().join(MODEL_RECORD), format!(r#"{{"files": {{"config.json": "{digest}"}}}}"#))
+                .unwrap();
+            assert!(check_fetched_model(folder.path()).is_err());
+            only_hello_is_accepted(folder.path());
+        }
+    }
+
+    #[test]
+    fn neither_is_one_with_a_changed_blob_in_the_cache_of_the_hub() {
+        for digest in OF_HELLO {
+            let (folder, blob) = (model(), Path::new("blobs").join(digest.split_once(':').unwrap().1));
+            fs::create_dir(folder.path().join("blobs")).unwrap();
+            std::os::unix::fs::symlink(blob, folder.path().join("config.json")).unwrap();
+            only_hello_is_accepted(folder.path());
+        }
+    }
+}
