@@ -75,6 +75,12 @@ impl Memory {
         self.usage().is_some_and(|usage| usage.tightest.free < usage.taken)
     }
 
+    /// Whether this process would be well short of [`Memory::is_half_full`] even with `bytes` more.
+    pub(crate) fn has_plenty_for(&self, bytes: usize) -> bool {
+        let bytes = bytes as u64;
+        self.usage().is_none_or(|usage| usage.tightest.free.saturating_sub(bytes) >= (usage.taken + bytes) / 4 * 5)
+    }
+
     /// Checks whether new images may be stored.
     pub(crate) fn check_for_images(&self) -> Result<(), MemoryFull> {
         self.usage().map_or(Ok(()), |usage| check(usage, reserve(usage)))

@@ -37,13 +37,26 @@ impl LiveIndex {
         self.shorten_if_it_saves(self.config.codes_above_bytes / EARLY)
     }
 
+    /// If it has codes although it is clearly too small to need them: the bytes that an index of its embeddings would take.
+    pub fn bytes_without_needless_codes(&self) -> Option<usize> {
+        let rows: usize = self.parts().iter().map(|part| part.rows.len().saturating_sub(part.rows.removed())).sum();
+        // Removed rows count towards the changeover, and may be a quarter of all.
+        let is_small = rows * self.saved_per_row() < self.config.codes_above_bytes / 4 * 3;
+        let layout = self.config.layout();
+        (is_small && self.has_codes()).then(|| rows * (layout.row_bytes() + Rows::new(layout).engine_bytes()))
+    }
+
+    fn saved_per_row(&self) -> usize {
+        let layout = self.config.layout();
+        layout.row_bytes().saturating_sub(layout.of_codes(code_bytes(layout.dimension)).row_bytes())
+    }
+
     fn shorten_if_it_saves(&self, bytes: usize) -> bool {
         // During a rebuild it has to wait.
         let Some(_successor) = self.successor.try_lock() else { return false };
         let (old, layout) = (self.parts(), self.config.layout());
-        let saved = layout.row_bytes().saturating_sub(layout.of_codes(code_bytes(layout.dimension)).row_bytes());
         let rows = rows_of(&old);
-        if rows < MIN_ROWS || rows * saved < bytes || self.has_codes() {
+        if rows < MIN_ROWS || rows * self.saved_per_row() < bytes || self.has_codes() {
             return false;
         }
         let no_rows = Rows::of_codes(layout, Arc::new(Quantiser::new(centre(&old, layout.dimension))));
@@ -64,7 +77,7 @@ impl LiveIndex {
         }
         self.linked_before.store(parts.iter().map(|part| part.graph.indexed_rows()).sum(), Ordering::Relaxed);
         *parts = Arc::new(new.into_iter().map(|rows| Arc::new(Part::new(&self.config, rows))).collect());
-        tracing::info!(rows, "an index has become large, and keeps short codes from now on");
+        tracing::info!(rows, "an index changes over to short codes, to save memory");
         true
     }
 }

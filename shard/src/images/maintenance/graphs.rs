@@ -28,9 +28,7 @@ pub(super) fn rebuild(
 ) -> Result<bool, StateError> {
     tracing::info!(collection_uid = collection.uid, "rebuilding the graph without removed images");
     let may_continue = || {
-        // All graphs still get new images. If that fails, it fails again in the next round, which reports it.
-        let all = data.collections.all_live().into_iter().flat_map(|other| other.all_vectors());
-        all.for_each(|other| drop(other.index.link(BATCH_SIZE)));
+        link_all(data);
         is_needed()
     };
     if !index.rebuild(may_continue)? {
@@ -39,6 +37,12 @@ pub(super) fn rebuild(
     REBUILDS.inc();
     outdate_checkpoint(data, collection)?;
     Ok(true)
+}
+
+/// Gives all graphs some new images, amid long work. If that fails, it fails again in the next round, which reports it.
+pub(super) fn link_all(data: &ReplicaData) {
+    let all = data.collections.all_live().into_iter().flat_map(|other| other.all_vectors());
+    all.for_each(|other| drop(other.index.link(BATCH_SIZE)));
 }
 
 /// Has the checkpoint replaced, because it contains embeddings that the graphs no longer know of.

@@ -1,6 +1,7 @@
 //! A replica's background thread. It adds new embeddings to the graphs, writes checkpoints, rebuilds graphs, and removes
 //! what is left of dropped collections, dropped fields and forgotten outcomes.
 
+mod codes;
 mod compaction;
 mod graphs;
 mod outcomes;
@@ -19,6 +20,7 @@ use parking_lot::Mutex;
 use self::compaction::IDLE_TIME;
 use super::indexes::checkpoint;
 use super::indexes::collection::Indexes;
+use super::indexes::vector::VectorIndex;
 use super::replica::Inner;
 use super::replica::data::ReplicaData;
 use super::store::keys;
@@ -58,6 +60,7 @@ impl Maintenance {
                 released: Instant::now(),
                 waiting: HashSet::new(),
                 removed_outcomes: 0,
+                codes_pause: codes::Pause::default(),
                 last_applied: (0, Instant::now()),
             };
             let mut wait = Duration::ZERO;
@@ -101,11 +104,21 @@ struct Schedule {
     waiting: HashSet<&'static str>,
     /// No forgotten outcome is left up to this log index.
     removed_outcomes: u64,
+    codes_pause: codes::Pause,
     /// The applied index, and the time of its last change.
     last_applied: (u64, Instant),
 }
 
 impl Schedule {
+    /// Whether to go on with work on an index, which may take minutes. A stopped replica, an installed snapshot and what is dropped
+    /// need none.
+    fn is_needed(&self, state: &Inner, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
+        let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
+        self.stopped.try_recv() == Err(TryRecvError::Empty)
+            && Arc::ptr_eq(data, &state.data())
+            && data.collections.live(uid).is_some_and(has_vector)
+    }
+
     /// Whether `work` must wait because there is no `room`. Warns when it begins to.
     fn waits(&mut self, work: &'static str, group: GroupId, room: Result<(), impl Display>) -> bool {
         let Err(why) = room else {
@@ -130,6 +143,7 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
         let mut is_busy = false;
         for vector in collection.all_vectors() {
             if vector.shorten_if_due(&data.config.memory) {
+                schedule.codes_pause.begin(Instant::now());
                 graphs::outdate_checkpoint(&data, &collection)?;
             }
             // Once all are linked, checks whether later images have disconnected earlier ones.
@@ -176,6 +190,29 @@ fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), 
     Ok(())
 }
 
+/// See [`codes`].
+fn replace_needless_codes(
+    state: &Inner,
+    data: &Arc<ReplicaData>,
+    collection: &Indexes,
+    schedule: &mut Schedule,
+) -> Result<(), StateError> {
+    let vectors = collection.vectors.read().clone();
+    for (field, old) in &vectors {
+        if let Some(bytes) = old.index.bytes_without_needless_codes()
+            && schedule.codes_pause.is_over(Instant::now())
+            && data.config.memory.has_plenty_for(bytes)
+            && let Some(_turn) = LARGE_REBUILD.try_lock()
+            && !codes::replace(data, collection, (*field, old), || {
+                schedule.is_needed(state, data, collection.uid, old)
+            })?
+        {
+            schedule.codes_pause.begin(Instant::now());
+        }
+    }
+    Ok(())
+}
+
 /// Rebuilds graphs and writes a checkpoint, if they are due. Both wait while there is no room for them.
 fn rebuild_and_checkpoint(
     state: &Inner,
@@ -184,6 +221,7 @@ fn rebuild_and_checkpoint(
     schedule: &mut Schedule,
     is_busy: bool,
 ) -> Result<(), StateError> {
+    replace_needless_codes(state, data, collection, schedule)?;
     for vector in collection.all_vectors().iter().filter(|vector| vector.index.needs_rebuild()) {
         let bytes = vector.index.rebuild_bytes();
         let turn = (bytes > SMALL_WORK_BYTES).then(|| LARGE_REBUILD.try_lock());
@@ -191,13 +229,7 @@ fn rebuild_and_checkpoint(
         if matches!(turn, Some(None)) || schedule.waits("rebuilds", state.group, memory) {
             continue;
         }
-        // It may take minutes. A stopped replica, an installed snapshot and what is dropped need none.
-        let is_needed = || {
-            let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|own| Arc::ptr_eq(own, vector));
-            schedule.stopped.try_recv() == Err(TryRecvError::Empty)
-                && Arc::ptr_eq(data, &state.data())
-                && data.collections.live(collection.uid).is_some_and(has_vector)
-        };
+        let is_needed = || schedule.is_needed(state, data, collection.uid, vector);
         if !is_needed() || !graphs::rebuild(data, collection, &vector.index, is_needed)? {
             return Ok(());
         }

@@ -47,7 +47,7 @@ impl ReplicaData {
         };
         let images = Images { table: &*self.table, collection: stored };
         for (field, config) in images.schema().fields.keys().filter_map(|id| Some((*id, config.index(stored, *id)?))) {
-            self.catch_up_vector(&images, field, &*indexes.vector_or_new(field, config)?)?;
+            self.catch_up_vector(&images, field, &*indexes.vector_or_new(field, config)?, || REPLAYED_IMAGES.inc())?;
         }
         let has_dropped = |id| !images.schema().fields.contains_key(&id);
         if stored::filterable(schema_of(&indexes.restored)).any(has_dropped) {
@@ -57,11 +57,13 @@ impl ReplicaData {
         Ok(indexes)
     }
 
-    fn catch_up_vector(
+    /// Gives an index what has changed in the table since its watermark. Calls `count` for each later value.
+    pub(in crate::images) fn catch_up_vector(
         &self,
         images: &Images<TableView>,
         field: FieldId,
         vector: &VectorIndex,
+        count: impl Fn(),
     ) -> Result<(), StateError> {
         let (table, uid) = (images.table, images.collection.uid);
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
@@ -78,7 +80,9 @@ impl ReplicaData {
         let insert = |doc, value: StoredValue| {
             vector.insert(doc, value.version, &open_embeddings(&value.bytes)?);
             vector.shorten_if_due(&self.config.memory);
-            REPLAYED_IMAGES.add((value.version > watermark).into());
+            if value.version > watermark {
+                count();
+            }
             Ok::<_, StateError>(())
         };
         let mut insert_later_until = |end: Version| {

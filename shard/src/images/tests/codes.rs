@@ -55,3 +55,30 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
         assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
     }
 }
+
+#[test]
+fn a_small_index_gets_its_embeddings_back_and_misses_no_write_meanwhile() {
+    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let centre = [Vec::from_iter((0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0f32)))];
+    let config =
+        ImagesConfig { codes_above_bytes: 10_000 * WIDE_DIMENSION, exact_below: usize::MAX, ..ImagesConfig::default() };
+    let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
+    let vector = || state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
+    let mut items: Vec<_> = (0..1_500).map(|i| (format!("i{i}"), near(rng, &centre, 1.0, |x, _| x))).collect();
+    put_in_eight_bits(&state, 1, &items);
+    until("the index changes over, as if memory were short", || vector().index.shorten_early());
+    let begun = Instant::now();
+    for index in (2..).take_while(|_| vector().index.has_codes()) {
+        assert!(begun.elapsed() < Duration::from_secs(120), "the index keeps its codes");
+        let at = rng.random_range(0..items.len());
+        items[at].1 = near(rng, &centre, 1.0, |x, _| x);
+        put_in_eight_bits(&state, index, &items[at..=at]);
+    }
+    until("the index has no other images", || {
+        let stats = vector().index.stats();
+        stats.graph + stats.unindexed - stats.removed == items.len()
+    });
+    for (id, embedding) in &items {
+        assert_eq!(state.search(embedding, 1).unwrap()[0].id, *id);
+    }
+}
