@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::retry::Backoff;
+use omma_common::rpc_span::RpcSpan;
 use omma_proto::v1::SessionToken;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
@@ -58,6 +59,8 @@ type AuthenticatedChannel = InterceptedService<Channel, Credentials>;
 #[derive(Debug, Clone)]
 pub struct Omma {
     link: AuthenticatedChannel,
+    /// `host:port`, for spans.
+    pub(crate) address: Arc<str>,
     settings: Settings,
     session: Option<Session>,
     /// Until a call has succeeded, a wrong endpoint is more likely than a restart.
@@ -75,9 +78,10 @@ impl Omma {
         Builder::new(endpoint)
     }
 
-    pub(crate) fn over(channel: Channel, credentials: Credentials, settings: Settings) -> Self {
+    pub(crate) fn over(channel: Channel, to: &http::Uri, credentials: Credentials, settings: Settings) -> Self {
         let link = InterceptedService::new(channel, credentials);
-        Self { link, settings, session: None, has_succeeded: Arc::default() }
+        let address = to.authority().map_or("", http::uri::Authority::as_str).into();
+        Self { link, address, settings, session: None, has_succeeded: Arc::default() }
     }
 
     /// A handle whose reads with `Consistency::Session` see the writes of all handles with the same session.
@@ -174,7 +178,7 @@ impl Omma {
         F: Fn(Request<M>) -> R,
         R: Future<Output = Result<Response<T>, Status>>,
     {
-        let span = tracing::info_span!("call", otel.name = rpc, otel.kind = "client");
+        let mut traced = RpcSpan::client(rpc, &self.address);
         let Settings { timeout, tries: most_tries, waits_for_restart, .. } = self.settings;
         let waits_for_restart = waits_for_restart && self.has_succeeded.load(Ordering::Relaxed);
         let repeated = async move {
@@ -204,7 +208,9 @@ impl Omma {
                 tokio::time::sleep(wait).await;
             }
         };
-        repeated.instrument(span).await
+        let answer = repeated.instrument(traced.span().clone()).await;
+        traced.end(answer.as_ref().err().map(|error| (error.code(), error.reason())));
+        answer
     }
 }
 

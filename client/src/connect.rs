@@ -91,13 +91,13 @@ impl Builder {
             let message = format!("cannot connect to {}: {}", self.endpoint, chain(&error));
             ClientError::transport(TransportFailure::of(&error), message)
         })?;
-        Ok(Omma::over(channel, credentials, self.settings))
+        Ok(Omma::over(channel, endpoint.uri(), credentials, self.settings))
     }
 
     /// Connects with the first call. Fails only if the endpoint is not a valid URI.
     pub fn connect_lazily(self) -> Result<Omma, ClientError> {
         let (endpoint, dialer) = self.endpoint()?;
-        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), self.credentials()?, self.settings))
+        Ok(Omma::over(endpoint.connect_with_connector_lazy(dialer), endpoint.uri(), self.credentials()?, self.settings))
     }
 
     fn credentials(&self) -> Result<Credentials, ClientError> {

@@ -2,7 +2,7 @@
 //!
 //! Pure: [`ids`], [`schema`], [`plan`], [`filter`], [`slot`], [`vector`], [`embeddings`], [`boxes`], [`topk`], [`session`], [`cache`], [`models`].
 //! With side effects: [`error`],
-//! [`deadline`], [`retry`], [`shutdown`], [`log_limit`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
+//! [`deadline`], [`retry`], [`shutdown`], [`log_limit`], [`rpc_span`]. The feature `tls` adds `tls`, `trace` adds `telemetry`, `fetch` adds `fetch`, and
 //! `server` also adds `serve`, `metrics`, `rpc` and `admin`.
 
 #![forbid(unsafe_code)]
@@ -34,6 +34,7 @@ pub mod plan;
 pub mod retry;
 #[cfg(feature = "server")]
 pub mod rpc;
+pub mod rpc_span;
 pub mod schema;
 #[cfg(feature = "server")]
 pub mod serve;

@@ -9,7 +9,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::rpc::InProcess;
-use omma_common::telemetry;
+use omma_common::rpc_span::RpcSpan;
 use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
@@ -93,7 +93,7 @@ pub(crate) enum CallKind {
 }
 
 /// The request of an RPC of the shard nodes.
-pub(crate) trait NodeRequest: Clone + Send + Sync {
+pub(crate) trait NodeRequest: Clone + prost::Name {
     type Response: Message;
     const RPC: &str;
     const KIND: CallKind;
@@ -173,8 +173,10 @@ impl NodeClient {
             counted.answered = !answer.as_ref().is_err_and(|e| e.error.reason == Reason::NodeUnreachable);
             answer
         };
-        let span = || tracing::debug_span!("call", otel.name = R::RPC, otel.kind = "client", node = self.address);
-        call.instrument(telemetry::child(span)).await
+        let mut traced = RpcSpan::to_node::<R>(&self.address);
+        let answer = call.instrument(traced.span().clone()).await;
+        traced.end(answer.as_ref().err().map(|failed| (failed.error.reason.code(), Some(failed.error.reason))));
+        answer
     }
 
     /// Running and waiting calls: how busy the node is with this coordinator.

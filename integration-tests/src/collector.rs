@@ -8,6 +8,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{Tra
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -31,6 +32,8 @@ pub struct Span {
     pub start: u64,
     /// End, in nanoseconds since 1970.
     pub end: u64,
+    /// Whether its status is an error.
+    pub is_error: bool,
     /// Attributes, with their values as text.
     pub attributes: Vec<(String, String)>,
 }
@@ -86,6 +89,7 @@ impl TraceService for Service {
                     parent: span.parent_span_id,
                     start: span.start_time_unix_nano,
                     end: span.end_time_unix_nano,
+                    is_error: span.status.is_some_and(|status| status.code() == StatusCode::Error),
                     attributes: span.attributes.into_iter().map(attribute).collect(),
                 });
             }

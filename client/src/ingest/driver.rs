@@ -6,10 +6,12 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
+use omma_common::rpc_span::RpcSpan;
 use omma_proto::v1::{IngestImagesRequest, IngestImagesResponse, NewImage, PutEffect};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
+use tracing::Instrument;
 
 use super::window::{Pending, Window};
 use super::{IngestOptions, Ingested};
@@ -67,7 +69,11 @@ impl Driver {
                 let Some(image) = image else { return };
                 self.enqueue(image);
             }
-            let Err(error) = self.serve(&mut images).await else { return };
+            let mut traced = RpcSpan::client("IngestImages", &self.omma.address);
+            let served = self.serve(&mut images).instrument(traced.span().clone()).await;
+            traced.end(served.as_ref().err().map(|error| (error.code(), error.reason())));
+            drop(traced);
+            let Err(error) = served else { return };
             self.failures += 1;
             if self.failures > self.options.reconnects || !is_retryable(&error) {
                 return self.give_up(error).await;

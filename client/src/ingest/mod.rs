@@ -77,8 +77,7 @@ impl Omma {
     {
         let (outcomes, receiver) = mpsc::channel(options.window_images.max(1));
         let driver = Driver::new(self.clone(), collection.to_owned(), options, outcomes);
-        let span = tracing::info_span!("call", otel.name = "IngestImages", otel.kind = "client");
-        tokio::spawn(driver.run(Box::pin(images)).instrument(span));
+        tokio::spawn(driver.run(Box::pin(images)).in_current_span());
         ReceiverStream::new(receiver)
     }
 }

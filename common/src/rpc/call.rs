@@ -11,10 +11,10 @@ use http_body::Body as _;
 use http_body_util::StreamBody;
 use tonic::body::Body;
 use tonic::{Code, Status};
-use tracing::Span;
 
 use crate::error::reason_of;
 use crate::metrics::{Counter, Gauge, Histogram};
+use crate::rpc_span::{RpcSpan, code_name};
 use crate::serve::RunningRequest;
 
 /// Metrics of one method.
@@ -41,7 +41,7 @@ impl Stats {
 #[derive(Debug)]
 pub(super) struct Call {
     stats: Arc<Stats>,
-    pub(super) span: Span,
+    pub(super) traced: RpcSpan,
     begun: Instant,
     ended: bool,
     /// Tells the connection that it is in use.
@@ -49,9 +49,9 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) fn begin(stats: Arc<Stats>, span: Span, running: Option<RunningRequest>) -> Self {
+    pub(super) fn begin(stats: Arc<Stats>, traced: RpcSpan, running: Option<RunningRequest>) -> Self {
         stats.in_flight.add(1);
-        Self { stats, span, begun: Instant::now(), ended: false, _running: running }
+        Self { stats, traced, begun: Instant::now(), ended: false, _running: running }
     }
 
     /// Ends the call with the status in these headers or trailers; `false` if they have none.
@@ -67,7 +67,7 @@ impl Call {
     /// Passes a body through, within the call's span, and ends the call when the body ends or is dropped.
     pub(super) fn end_with_body(mut self, mut body: Body) -> Body {
         Body::new(StreamBody::new(stream::poll_fn(move |context| {
-            let frame = ready!(self.span.in_scope(|| Pin::new(&mut body).poll_frame(context)));
+            let frame = ready!(self.traced.span().in_scope(|| Pin::new(&mut body).poll_frame(context)));
             match &frame {
                 Some(Ok(frame)) => {
                     if let Some(trailers) = frame.trailers_ref() {
@@ -87,12 +87,12 @@ impl Call {
         }
         self.stats.in_flight.add(-1);
         self.stats.duration.observe_duration(self.begun.elapsed());
-        let Some(status) = failure else { return self.stats.ok.inc() };
-        let (rpc, reason) = (self.stats.rpc.as_str(), reason_of(status).map_or("NONE", |r| r.name()));
-        super::REQUESTS.with(&[rpc, code_name(status.code())]).inc();
+        let failure = failure.map(|status| (status.code(), reason_of(status)));
+        self.traced.end(failure);
+        let Some((code, reason)) = failure else { return self.stats.ok.inc() };
+        let (rpc, reason) = (self.stats.rpc.as_str(), reason.map_or("NONE", |r| r.name()));
+        super::REQUESTS.with(&[rpc, code_name(code)]).inc();
         super::ERRORS.with(&[rpc, reason]).inc();
-        self.span.record("otel.status_code", "ERROR");
-        self.span.record("reason", reason);
     }
 }
 
@@ -100,28 +100,5 @@ impl Drop for Call {
     /// The client has gone, or the response was dropped.
     fn drop(&mut self) {
         self.end(Some(&Status::cancelled("")));
-    }
-}
-
-/// Name of a code in gRPC's documentation.
-pub fn code_name(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "OK",
-        Code::Cancelled => "CANCELLED",
-        Code::Unknown => "UNKNOWN",
-        Code::InvalidArgument => "INVALID_ARGUMENT",
-        Code::DeadlineExceeded => "DEADLINE_EXCEEDED",
-        Code::NotFound => "NOT_FOUND",
-        Code::AlreadyExists => "ALREADY_EXISTS",
-        Code::PermissionDenied => "PERMISSION_DENIED",
-        Code::ResourceExhausted => "RESOURCE_EXHAUSTED",
-        Code::FailedPrecondition => "FAILED_PRECONDITION",
-        Code::Aborted => "ABORTED",
-        Code::OutOfRange => "OUT_OF_RANGE",
-        Code::Unimplemented => "UNIMPLEMENTED",
-        Code::Internal => "INTERNAL",
-        Code::Unavailable => "UNAVAILABLE",
-        Code::DataLoss => "DATA_LOSS",
-        Code::Unauthenticated => "UNAUTHENTICATED",
     }
 }

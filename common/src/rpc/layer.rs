@@ -6,15 +6,13 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use http::{HeaderMap, HeaderValue, Request, Response};
-use prost::Message;
-use prost_types::FileDescriptorSet;
 use tonic::Status;
 use tonic::body::Body;
 use tower::{Layer, Service};
-use tracing::field::Empty;
-use tracing::{Instrument, Span};
+use tracing::Instrument;
 
 use super::call::{Call, Stats};
+use crate::rpc_span::{RpcSpan, methods};
 use crate::serve::ConnectInfo;
 use crate::telemetry;
 
@@ -40,38 +38,28 @@ impl RpcLayer {
     /// Creates the layer for the methods of Omma's protocol.
     pub fn new(traces: Traces) -> Self {
         super::init();
-        // The descriptors are compiled in. If they could not be read, every call would count as other.
-        let files = FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap_or_default();
-        let mut known = HashMap::new();
-        for file in files.file {
-            let package = file.package().to_owned();
-            for service in &file.service {
-                let rpcs = service.method.iter().map(|m| format!("{package}.{}/{}", service.name(), m.name()));
-                known.extend(rpcs.map(|rpc| (rpc, OnceLock::new())));
-            }
-        }
+        let known = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
         Self { traces, known: Arc::new(known), other: Arc::new(Stats::new("other")) }
     }
 
     fn begin<B>(&self, request: &Request<B>) -> Call {
         let running = request.extensions().get::<ConnectInfo>().map(ConnectInfo::begin_request);
         match self.known.get_key_value(request.uri().path().trim_start_matches('/')) {
-            None => Call::begin(self.other.clone(), Span::none(), running),
+            None => Call::begin(self.other.clone(), RpcSpan::none(), running),
             Some((rpc, stats)) => {
                 let stats = stats.get_or_init(|| Arc::new(Stats::new(rpc)));
-                Call::begin(stats.clone(), self.span(rpc, request.headers()), running)
+                Call::begin(stats.clone(), self.span(rpc, request), running)
             }
         }
     }
 
-    fn span(&self, rpc: &str, headers: &HeaderMap) -> Span {
-        if self.traces == Traces::Continue && !telemetry::is_traced(headers) {
-            return Span::none();
+    fn span<B>(&self, rpc: &str, request: &Request<B>) -> RpcSpan {
+        if self.traces == Traces::Continue && !telemetry::is_traced(request.headers()) {
+            return RpcSpan::none();
         }
-        let span =
-            tracing::info_span!("rpc", otel.name = rpc, otel.kind = "server", otel.status_code = Empty, reason = Empty);
-        telemetry::follow(&span, headers);
-        span
+        let traced = RpcSpan::server(rpc, request.extensions().get::<ConnectInfo>().map(|info| info.address));
+        telemetry::follow(traced.span(), request.headers());
+        traced
     }
 }
 
@@ -106,7 +94,7 @@ where
     fn call(&mut self, mut request: Request<R>) -> Self::Future {
         shorten(request.headers_mut());
         let mut call = self.layer.begin(&request);
-        let span = call.span.clone();
+        let span = call.traced.span().clone();
         let answer = span.in_scope(|| self.inner.call(request));
         let counted = async move {
             let response = answer.await.inspect_err(|_| call.end(Some(&Status::unknown(""))))?;

@@ -4,7 +4,6 @@ mod call;
 mod in_process;
 mod layer;
 
-pub use call::code_name;
 pub use in_process::InProcess;
 pub use layer::{RpcLayer, Traces};
 

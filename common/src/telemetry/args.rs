@@ -95,7 +95,8 @@ impl TelemetryArgs {
         if let Some(provider) = &provider {
             // The transport's own spans are many, and say nothing about Omma.
             let ours = filter_fn(|m| m.target().starts_with("omma") && (m.is_span() || *m.level() <= Level::WARN));
-            layers.push(tracing_opentelemetry::layer().with_tracer(provider.tracer(TRACER)).with_filter(ours).boxed());
+            let spans = tracing_opentelemetry::layer().with_location(false).with_threads(false);
+            layers.push(spans.with_tracer(provider.tracer(TRACER)).with_filter(ours).boxed());
         }
         let subscriber = tracing_subscriber::registry().with(layers);
         subscriber.try_init().map_err(|_| TelemetryError("logging is set up already".to_owned()))?;

@@ -16,6 +16,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Tolerance for times of different spans: each is rounded separately.
 const SLACK_NANOS: u64 = 2_000_000;
 
+const PUT: &str = "omma.v1.ImageService/PutImages";
+const SEARCH: &str = "omma.v1.SearchService/Search";
+
 const CLIENT: &str = "client";
 const COORDINATOR: &str = "omma-coordinator";
 const SHARD: &str = "omma-shard";
@@ -54,9 +57,9 @@ fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
 
 /// Checks the trace of a write: client, coordinator, encoder, leader, log, fsync, apply.
 fn write_is_whole(spans: &[Span]) -> Result<()> {
-    let root = root(spans, "PutImages")?;
-    let public = child(spans, root, COORDINATOR, "omma.v1.ImageService/PutImages")?;
-    let call = child(spans, public, COORDINATOR, "put_images")?;
+    let root = root(spans, PUT)?;
+    let public = child(spans, root, COORDINATOR, PUT)?;
+    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/PutImages")?;
     let leader = child(spans, call, SHARD, "omma.internal.v1.ShardService/PutImages")?;
     encoder_works(spans, leader)?;
     let propose = child(spans, leader, SHARD, "propose")?;
@@ -71,11 +74,11 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
 
 /// Checks the trace of a search: client, coordinator, encoder, and the leader of each group.
 fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
-    let root = root(spans, "Search")?;
-    let public = child(spans, root, COORDINATOR, "omma.v1.SearchService/Search")?;
-    let call = child(spans, public, COORDINATOR, "encode_picture")?;
+    let root = root(spans, SEARCH)?;
+    let public = child(spans, root, COORDINATOR, SEARCH)?;
+    let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/EncodePicture")?;
     encoder_works(spans, child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodePicture")?)?;
-    let calls = children(spans, public, "search_group");
+    let calls = children(spans, public, "omma.internal.v1.ShardService/SearchGroup");
     ensure!(calls.len() == groups, "{} of {groups} groups were asked", calls.len());
     for call in calls {
         let leader =
@@ -83,6 +86,31 @@ fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
         for step in ["read barrier", "search"] {
             child(spans, leader, SHARD, step)?;
         }
+    }
+    Ok(())
+}
+
+/// `refused` is the trace of a search in a collection that does not exist.
+fn calls_follow_the_conventions(spans: &[Span], refused: &str) -> Result<()> {
+    for span in spans.iter().filter(|span| span.name.starts_with("omma.")) {
+        let get = |key: &str| span.attributes.iter().find(|(name, _)| name == key).map_or("", |(_, value)| value);
+        let is_public = span.name.starts_with("omma.v1.");
+        let is_client = span.service == if is_public { CLIENT } else { COORDINATOR };
+        ensure!(get("rpc.system.name") == "grpc" && get("rpc.method") == span.name, "{span:?}");
+        let peer = if is_client { "server" } else { "network.peer" };
+        ensure!(
+            !get(&format!("{peer}.address")).is_empty() && get(&format!("{peer}.port")).parse::<u16>().is_ok(),
+            "{span:?}"
+        );
+        let outcome = ["rpc.response.status_code", "omma.reason", "error.type", "omma.collection"].map(get);
+        ensure!(!outcome[0].is_empty() && span.is_error != outcome[2].is_empty(), "{span:?}");
+        let expected = match (span.trace == refused, is_client) {
+            (true, true) => ["NOT_FOUND", "COLLECTION_NOT_FOUND", "NOT_FOUND", ""],
+            (true, false) => ["NOT_FOUND", "COLLECTION_NOT_FOUND", "", "nowhere"],
+            (false, true) => ["OK", "", "", ""],
+            (false, false) => ["OK", "", "", COLLECTION],
+        };
+        ensure!(!is_public || outcome == expected, "{span:?}");
     }
     Ok(())
 }
@@ -130,10 +158,11 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
             Ok(())
         })
         .await?;
+    calls_follow_the_conventions(&spans, &trace_id)?;
     // There were also requests without a trace. They must have no spans.
     let begun_here = |s: &&Span| s.parent.is_empty() && s.service != CLIENT;
     ensure!(spans.iter().find(begun_here).is_none(), "a server began a trace:\n{}", tree(&spans));
-    for name in ["PutImages", "Search"] {
+    for name in [PUT, SEARCH] {
         let trace = &root(&spans, name)?.trace;
         let own: Vec<Span> = spans.iter().filter(|s| s.trace == *trace).cloned().collect();
         note!("trace of {name}: start, duration (ms), span (process)\n{}", tree(&own));

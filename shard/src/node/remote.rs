@@ -12,6 +12,7 @@ use omma_common::duplicates::stand_ins::Vacancies;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::FieldId;
 use omma_common::plan;
+use omma_common::rpc_span::RpcSpan;
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
@@ -160,7 +161,7 @@ impl<'a> RemoteCollection<'a> {
         Ok(parts)
     }
 
-    async fn call_all<Req: Clone, Res, F: Future<Output = Result<Response<Res>, Status>>>(
+    async fn call_all<Req: Clone + prost::Name, Res, F: Future<Output = Result<Response<Res>, Status>>>(
         &self,
         calls: Vec<(&Group, Req)>,
         send: impl Fn(ShardServiceClient<Channel>, tonic::Request<Req>) -> F + Copy,
@@ -174,7 +175,7 @@ impl<'a> RemoteCollection<'a> {
     }
 
     /// Asks the replicas of a group in turn until one leads.
-    async fn call<Req: Clone, Res, F: Future<Output = Result<Response<Res>, Status>>>(
+    async fn call<Req: Clone + prost::Name, Res, F: Future<Output = Result<Response<Res>, Status>>>(
         &self,
         group: &Group,
         request: Req,
@@ -186,8 +187,11 @@ impl<'a> RemoteCollection<'a> {
         let mut why = "no replica is known".to_owned();
         for node in nodes {
             let Ok(client) = self.node.client_of(node).map_err(|error| why = error) else { continue };
-            let call = send(client, self.deadline.request(request.clone()));
-            let status = match self.deadline.run("the request to a shard group", call).await? {
+            let mut traced = RpcSpan::to_node::<Req>(&node.address);
+            let call = send(client, traced.span().in_scope(|| self.deadline.request(request.clone())));
+            let answer = self.deadline.run("the request to a shard group", call).await?;
+            traced.end(answer.as_ref().err().map(|status| (status.code(), reason_of(status))));
+            let status = match answer {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(status) => status,
             };

@@ -8,7 +8,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
-use omma_common::telemetry;
+use omma_common::{rpc_span, telemetry};
 use prost::Message;
 use tonic::{Request, Response};
 
@@ -45,6 +45,7 @@ where
     let message = request.into_inner();
     let (scope, bytes) = (scope(&message), message.encoded_len());
     let collection = context.audited_name(scope);
+    rpc_span::note_collection(&collection);
     let who = context.caller.name.as_deref();
     let mut event = AuditEvent { who, address, rpc, is_read, collection: &collection, outcome: CANCELLED };
     let answer = match context.authorise(&scope) {
