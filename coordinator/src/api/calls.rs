@@ -73,8 +73,7 @@ fn of_images(t: &mut Table) {
 fn of_backups(t: &mut Table) {
     t.in_collection(Admin, snapshots::begin, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/backup");
-    t.in_collection(Admin, snapshots::read, |m| CollectionOrAlias(&m.collection))
-        .plain(GET, "/v1/collections/{collection}/backup");
+    t.in_collection(Admin, snapshots::read, snapshots::scope_of_read).plain(GET, "/v1/collections/{collection}/backup");
     t.in_collection(Admin, restore::images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/restore/images");
     t.call(Admin, restore::collection, |m| Collection(&m.collection))

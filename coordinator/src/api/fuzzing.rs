@@ -95,7 +95,7 @@ mod tests {
         seed!(BeginBackupRequest { collection: collection.clone(), group_ids: vec![1, 2] });
         seed!(ReadBackupRequest {
             collection: collection.clone(),
-            backup_token: "7-2-1f".into(),
+            backup_token: "7-2-1f-1".into(),
             page_token: "4096".into(),
         });
         seed!(RestoreImagesRequest { collection, images: vec![stored], request_id, collection_uid: 0 });

@@ -10,6 +10,7 @@ use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 use prost::Message;
 
+use crate::access::Scope;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
@@ -22,18 +23,24 @@ struct SnapshotToken {
     node: NodeId,
     group: GroupId,
     backup_id: u64,
+    collection_uid: u64,
 }
 
 impl SnapshotToken {
     fn write(self) -> String {
-        format!("{:x}-{:x}-{:x}", self.node, self.group, self.backup_id)
+        format!("{:x}-{:x}-{:x}-{:x}", self.node, self.group, self.backup_id, self.collection_uid)
     }
 
     fn read(token: &str) -> Result<Self, ApiError> {
         let read = || {
-            let mut parts = token.splitn(3, '-');
+            let mut parts = token.splitn(4, '-');
             let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-            Some(Self { node: number()?, group: GroupId::try_from(number()?).ok()?, backup_id: number()? })
+            Some(Self {
+                node: number()?,
+                group: GroupId::try_from(number()?).ok()?,
+                backup_id: number()?,
+                collection_uid: number()?,
+            })
         };
         read().ok_or_else(|| ApiError::field("backup_token", "is not the token of a snapshot"))
     }
@@ -110,8 +117,13 @@ async fn begin_group_backup(
     let request = node::BeginGroupBackupRequest { header: Some(collection.header(group)) };
     let begun = call_leader(context.cluster(), group, context.deadline, request).await?;
     let node::BeginGroupBackupResponse { node_id, backup_id, applied_index, image_count } = begun;
-    let backup_token = SnapshotToken { node: node_id, group, backup_id }.write();
+    let backup_token = SnapshotToken { node: node_id, group, backup_id, collection_uid: collection.entry.uid }.write();
     Ok(pb::GroupBackup { group_id: group, applied_index, image_count, backup_token })
+}
+
+/// A snapshot stays with its collection, whatever happens to an alias.
+pub(crate) fn scope_of_read(request: &pb::ReadBackupRequest) -> Scope<'_> {
+    Scope::of(&request.collection, SnapshotToken::read(&request.backup_token).map_or(0, |token| token.collection_uid))
 }
 
 pub(crate) async fn read(
@@ -121,7 +133,7 @@ pub(crate) async fn read(
 ) -> Result<pb::ReadBackupResponse, ApiError> {
     validate::token("backup_token", &request.backup_token)?;
     validate::token("page_token", &request.page_token)?;
-    let SnapshotToken { node, group, backup_id } = SnapshotToken::read(&request.backup_token)?;
+    let SnapshotToken { node, group, backup_id, .. } = SnapshotToken::read(&request.backup_token)?;
     let after_doc = match request.page_token.as_str() {
         "" => 0,
         token => {
@@ -146,9 +158,9 @@ mod tests {
 
     #[test]
     fn tokens_are_read_back() {
-        let token = SnapshotToken { node: u64::MAX, group: 7, backup_id: 12 };
+        let token = SnapshotToken { node: u64::MAX, group: 7, backup_id: 12, collection_uid: 3 };
         assert_eq!(SnapshotToken::read(&token.write()).unwrap(), token);
-        for bad in ["", "1-2", "1-2-x", "1-2-3-4", "1-fffffffff-3"] {
+        for bad in ["", "1-2", "1-2-3-x", "1-2-3-4-5", "1-fffffffff-3-4"] {
             assert!(SnapshotToken::read(bad).is_err(), "{bad}");
         }
     }

@@ -52,7 +52,8 @@ pub(crate) async fn compare_collections(
     request: Arc<pb::CompareCollectionsRequest>,
 ) -> Result<pb::CompareCollectionsResponse, ApiError> {
     validate::collection_name("reference", &request.reference)?;
-    let scope = Scope::CollectionOrAlias(&request.reference);
+    let (reference_uid, page_token) = read_token(&request)?;
+    let scope = Scope::of(&request.reference, reference_uid);
     context.authorise(&scope)?;
     // Nothing repeats the call if the reference has changed.
     context.cluster().fresh_map(context.deadline).await?;
@@ -60,7 +61,7 @@ pub(crate) async fn compare_collections(
     let wanted = pb::ListImagesRequest {
         collection: request.collection.clone(),
         page_size: page_size(request.page_size, 32, 64)?,
-        page_token: request.page_token.clone(),
+        page_token,
         ..Default::default()
     };
     let Page { collection, images, next_page_token, .. } =
@@ -73,7 +74,30 @@ pub(crate) async fn compare_collections(
         MatchPicturesRequest { images, are_stored: reference.entry.uid == collection.entry.uid, ..Default::default() };
     let mut images = find(&context, &reference, wanted).await?;
     images.retain(|image| !image.duplicates.is_empty());
+    let next_page_token = write_token(&request, &reference, &next_page_token);
     Ok(pb::CompareCollectionsResponse { images, next_page_token, checked_count, skipped_count })
+}
+
+/// A token is the name that the request gives the reference, that collection's uid, and the token `of_list`, which pins the other one.
+fn write_token(request: &pb::CompareCollectionsRequest, reference: &Collection, of_list: &str) -> String {
+    if of_list.is_empty() {
+        String::new()
+    } else {
+        format!("{}.{:x}.{of_list}", request.reference, reference.entry.uid)
+    }
+}
+
+/// The uid of the reference, and the token of the list; 0 and none for the first page.
+fn read_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), ApiError> {
+    validate::token("page_token", &request.page_token)?;
+    if request.page_token.is_empty() {
+        return Ok((0, String::new()));
+    }
+    let read = || {
+        let (uid, of_list) = request.page_token.strip_prefix(&request.reference)?.strip_prefix('.')?.split_once('.')?;
+        Some((u64::from_str_radix(uid, 16).ok()?, of_list.to_owned()))
+    };
+    read().ok_or_else(|| ApiError::field("page_token", "is not from an earlier page with the same reference"))
 }
 
 /// The fields by which an image is compared with others.

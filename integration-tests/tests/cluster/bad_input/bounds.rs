@@ -71,7 +71,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "RecommendRequest" => vec![("likes", Value::List(vec![name]))],
         "CreateSubscriptionRequest" => vec![("embedding", nested(kind, "embedding")), ("min_score", Value::F32(0.0))],
         "GetImageRequest" => vec![("id", name)],
-        "ReadBackupRequest" => vec![("backup_token", text("1-1-1"))],
+        "ReadBackupRequest" => vec![("backup_token", text("1-1-1-0"))],
         _ => vec![],
     };
     let common = [
