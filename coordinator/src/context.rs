@@ -15,6 +15,7 @@ use tonic::metadata::MetadataMap;
 use crate::access::{Access, Admitted, Caller, ClientId, ClientLimits, RefusalCost, RequestMemory, Scope};
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
+use crate::scatter::event_poll::EventPoll;
 use crate::scatter::hedge::HedgeDelay;
 use crate::scatter::vacancies::VacancyCache;
 
@@ -26,6 +27,7 @@ pub(crate) struct Coordinator {
     /// Lookups by id take far less time than searches.
     pub(crate) lookup_hedge: HedgeDelay,
     pub(crate) vacancies: VacancyCache,
+    pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
     pub(crate) clients: Arc<ClientLimits>,
     pub(crate) shutdown: Shutdown,
@@ -39,6 +41,7 @@ impl Coordinator {
             search_hedge: HedgeDelay::default(),
             lookup_hedge: HedgeDelay::default(),
             vacancies: VacancyCache::default(),
+            events: EventPoll::default(),
             limits,
             clients: ClientLimits::new(&limits),
             shutdown,

@@ -14,6 +14,8 @@ omma_common::metrics! {
     /// Answers without some shard groups.
     PARTIAL: Counter =
         Counter::new("omma_partial_searches_total", "Searches that some shard groups did not answer in time.");
+    /// An event counts for each of its readers.
+    EVENTS_DELIVERED: Counter = Counter::new("omma_events_delivered_total", "Events of subscriptions that readers have got.");
     /// By stage: encode, fan_out, merge.
     STAGE_SECONDS: Histograms = Histograms::new(
         "omma_search_stage_seconds",

@@ -153,6 +153,7 @@ requests! {
         Read read_projection(ReadProjectionRequest) -> ReadProjectionResponse;
         Write announce(AnnounceRequest.header) -> AnnounceResponse;
         Lookup list_group_events(ListGroupEventsRequest.header) -> ListGroupEventsResponse;
+        Lookup poll_events(PollEventsRequest.header) -> PollEventsResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;
     }
     MetadataServiceClient {

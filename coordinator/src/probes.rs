@@ -1,8 +1,11 @@
 //! The coordinator's probes and metrics on the admin port.
 
+use std::collections::HashMap;
+
 use omma_common::admin::HealthSource;
 use omma_common::metrics::Scrape;
 
+use crate::cluster_map::ClusterMap;
 use crate::context::Coordinator;
 
 impl HealthSource for Coordinator {
@@ -33,6 +36,7 @@ impl HealthSource for Coordinator {
             let help = "Time since a shard node last sent the cluster map.";
             out.gauge("omma_cluster_map_age_seconds", help, &[], age.as_secs_f64());
         }
+        collections(out, &map, &self.events.readers());
         for (id, node) in &map.nodes {
             let Ok(client) = self.cluster.nodes.get(&node.address) else { continue };
             let (peer, (calls, failures)) = (id.to_string(), client.totals());
@@ -43,5 +47,23 @@ impl HealthSource for Coordinator {
             let help = "Calls to a shard node that did not reach it or were abandoned.";
             out.counter("omma_node_call_failures_total", help, &labels, failures as f64);
         }
+    }
+}
+
+/// `readers` are those of events, by the uids of their collections.
+fn collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64, usize>) {
+    let live =
+        || map.collections.values().filter(|collection| !collection.deleting).map(|collection| &collection.entry);
+    out.gauge("omma_collections", "Collections of the cluster.", &[], live().count() as f64);
+    for collection in live() {
+        let (labels, uid) = ([("collection", &*collection.name)], collection.uid);
+        out.gauge(
+            "omma_subscriptions",
+            "Subscriptions of a collection.",
+            &labels,
+            map.subscriptions(uid).count() as f64,
+        );
+        let help = "Calls and streams that read or await events through this coordinator.";
+        out.gauge("omma_subscription_readers", help, &labels, readers.get(&uid).map_or(0.0, |count| *count as f64));
     }
 }

@@ -108,6 +108,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             Ok(())
         }
         () = coordinator.cluster.poll(args.poll_interval) => Ok(()),
+        () = coordinator.events.run(&coordinator.cluster) => Ok(()),
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::slot::{SLOTS, slot_of};
 use omma_proto::internal::v1::{
-    Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry,
+    Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry, SubscriptionKey,
 };
 use omma_proto::v1::{Model, NodeState, VectorSpace};
 
@@ -139,7 +139,19 @@ impl ClusterMap {
 
     /// The subscriptions of a collection, the oldest first.
     pub(crate) fn subscriptions(&self, uid: u64) -> impl Iterator<Item = &SubscriptionEntry> {
-        self.subscriptions.iter().filter(move |entry| entry.collection_uid == uid)
+        let first = self.subscriptions.partition_point(|entry| entry.collection_uid < uid);
+        self.subscriptions[first..].iter().take_while(move |entry| entry.collection_uid == uid)
+    }
+
+    /// Whether a subscription and its collection exist.
+    pub(crate) fn has_subscription(
+        &self,
+        SubscriptionKey { collection_uid, subscription_id }: SubscriptionKey,
+    ) -> bool {
+        let found = self
+            .subscriptions
+            .binary_search_by_key(&(collection_uid, subscription_id), |one| (one.collection_uid, one.id));
+        found.is_ok() && self.pinned_collection(collection_uid).is_some()
     }
 
     /// The group that owns the slot of an image id.

@@ -172,6 +172,13 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
+    async fn poll_events(
+        &self,
+        _: Request<node::PollEventsRequest>,
+    ) -> Result<Response<node::PollEventsResponse>, Status> {
+        Err(Status::unimplemented("tried with real shard nodes"))
+    }
+
     async fn read_model_file(
         &self,
         _: Request<node::ReadModelFileRequest>,

@@ -6217,6 +6217,63 @@ impl ::prost::Name for ListGroupEventsResponse {
         "/omma.internal.v1.ListGroupEventsResponse".into()
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollEventsRequest {
+    /// Without a collection.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    /// The applied_index of the previous answer; 0 if there was none.
+    #[prost(uint64, tag = "2")]
+    pub after_index: u64,
+}
+impl ::prost::Name for PollEventsRequest {
+    const NAME: &'static str = "PollEventsRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.PollEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.PollEventsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollEventsResponse {
+    #[prost(uint64, tag = "1")]
+    pub applied_index: u64,
+    /// Those that may have got events after that index.
+    #[prost(message, repeated, tag = "2")]
+    pub subscriptions: ::prost::alloc::vec::Vec<SubscriptionKey>,
+    /// The replica does not remember so far back: any subscription may have got events.
+    #[prost(bool, tag = "3")]
+    pub is_incomplete: bool,
+}
+impl ::prost::Name for PollEventsResponse {
+    const NAME: &'static str = "PollEventsResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.PollEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.PollEventsResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubscriptionKey {
+    #[prost(uint64, tag = "1")]
+    pub collection_uid: u64,
+    #[prost(uint64, tag = "2")]
+    pub subscription_id: u64,
+}
+impl ::prost::Name for SubscriptionKey {
+    const NAME: &'static str = "SubscriptionKey";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SubscriptionKey".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SubscriptionKey".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreModelFileRequest {
     #[prost(message, optional, tag = "1")]
@@ -8039,6 +8096,31 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Returns which subscriptions of all collections have got events in one group.
+        pub async fn poll_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PollEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PollEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/PollEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "PollEvents"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -8251,6 +8333,14 @@ pub mod shard_service_server {
             request: tonic::Request<super::ListGroupEventsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListGroupEventsResponse>,
+            tonic::Status,
+        >;
+        /// Returns which subscriptions of all collections have got events in one group.
+        async fn poll_events(
+            &self,
+            request: tonic::Request<super::PollEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PollEventsResponse>,
             tonic::Status,
         >;
     }
@@ -9446,6 +9536,51 @@ pub mod shard_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListGroupEventsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/PollEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct PollEventsSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::PollEventsRequest>
+                    for PollEventsSvc<T> {
+                        type Response = super::PollEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PollEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::poll_events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PollEventsSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

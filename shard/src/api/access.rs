@@ -32,7 +32,7 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     ("omma.internal.v1.ShardService", ALL, &["LocatePicture", "StoreModelFile", "PrepareModel"]),
     ("omma.internal.v1.ShardService", ALL, &["ProjectEmbedding", "ReadProjection"]),
     ("omma.internal.v1.ShardService", ALL, &["GetStandIns", "ChangeDuplicates"]),
-    ("omma.internal.v1.ShardService", ALL, &["Announce", "ListGroupEvents"]),
+    ("omma.internal.v1.ShardService", ALL, &["Announce", "ListGroupEvents", "PollEvents"]),
     ("omma.internal.v1.ShardService", NODES, &["ReadModelFile"]),
     ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
     ("grpc.reflection.v1.ServerReflection", ALL, &["ServerReflectionInfo"]),

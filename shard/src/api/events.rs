@@ -3,7 +3,8 @@
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    AnnounceRequest, AnnounceResponse, ListGroupEventsRequest, ListGroupEventsResponse, PutRecords,
+    AnnounceRequest, AnnounceResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
+    PollEventsResponse, PutRecords,
 };
 
 use super::errors;
@@ -22,6 +23,13 @@ impl ShardApi {
         let put = PutRecords { last_subscription_id: Some(watchlist.last_id), ..put_of(&header, Vec::new()) };
         shard.propose("", uid, Command::Put(put), deadline).await?;
         Ok(AnnounceResponse {})
+    }
+
+    /// Takes no turn among the reads: it reads nothing from the store, and serves all clients of a coordinator.
+    pub(super) async fn poll(&self, request: PollEventsRequest, deadline: Deadline) -> ApiResult<PollEventsResponse> {
+        let (shard, _) = self.local_replica(request.header)?;
+        shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
+        Ok(shard.state.poll_events(request.after_index))
     }
 
     pub(super) async fn events(

@@ -35,11 +35,11 @@ use omma_proto::internal::v1::{
     EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
     GetNodeStatusRequest, GetNodeStatusResponse, GetStandInsRequest, GetStandInsResponse, ImportRecordsRequest,
     ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
-    LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PrepareModelRequest,
-    PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, PutImagesRequest, PutImagesResponse,
-    ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse,
-    ReadProjectionRequest, ReadProjectionResponse, SearchGroupRequest, SearchGroupResponse, StoreModelFileRequest,
-    StoreModelFileResponse,
+    LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PollEventsRequest,
+    PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
+    PutImagesRequest, PutImagesResponse, ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest,
+    ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, SearchGroupRequest, SearchGroupResponse,
+    StoreModelFileRequest, StoreModelFileResponse,
 };
 use tokio::net::TcpListener;
 use tonic::Request;
@@ -158,6 +158,7 @@ shard_service! {
     read_projection(ReadProjectionRequest) -> ReadProjectionResponse = projection;
     announce(AnnounceRequest) -> AnnounceResponse = announce;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = events;
+    poll_events(PollEventsRequest) -> PollEventsResponse = poll;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;
     get_digests(GetDigestsRequest) -> GetDigestsResponse = digest_history;
 }

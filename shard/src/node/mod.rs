@@ -3,6 +3,7 @@
 mod admission;
 mod bootstrap;
 mod cleanup;
+mod collection_metrics;
 mod compare;
 mod describe;
 pub(crate) mod encode;

@@ -9,7 +9,7 @@ use omma_common::ids::NodeId;
 use omma_common::metrics::Scrape;
 use omma_proto::internal::v1::Metadata;
 
-use super::{LocalReplica, Node};
+use super::{LocalReplica, Node, collection_metrics};
 use crate::disk_space::DiskSpace;
 use crate::group::Replica;
 use crate::images::ImageState;
@@ -54,6 +54,7 @@ impl HealthSource for Node {
         for LocalReplica { replica, state } in self.local_replicas() {
             images(out, &replica.group().to_string(), &state);
         }
+        collection_metrics::scrape(out, &self.metadata.current(), &self.local_replicas());
         let proposals = replicas.iter().map(Replica::queue_usage);
         let queues = [
             ("encoder", self.encoder.occupancy()),

@@ -11,7 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
-use omma_proto::internal::v1::{EventCursor, ListGroupEventsRequest};
+use omma_proto::internal::v1::{EventCursor, ListGroupEventsRequest, SubscriptionKey};
 use omma_proto::v1 as pb;
 use tonic::codegen::http::HeaderMap;
 use tonic::{Request, Response, Status};
@@ -25,11 +25,10 @@ use crate::api::call::table::{NewRow, Serve, Table, grpc};
 use crate::api::call::unary::{self, Rpc, ScopeOf};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
+use crate::metrics::EVENTS_DELIVERED;
 use crate::reads::pages;
 use crate::validate;
 
-/// How often a waiting reader asks the groups.
-const POLL: Duration = Duration::from_millis(200);
 const MAX_WAIT: Duration = Duration::from_secs(20);
 /// A stream sends a message at least so often, which keeps proxies from closing it.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -56,19 +55,24 @@ pub(crate) async fn list(
     };
     // This also brings the groups that have got writes since.
     let map = context.cluster().fresh_map(context.deadline).await?;
+    let EventCursor { collection_uid, subscription_id, .. } = cursor(&map, &collection, &request.subscription, &start)?;
+    let mut news = context.coordinator.events.watch(SubscriptionKey { collection_uid, subscription_id });
     let (mut found, mut next) = read(&context, &collection, &request, &map, start).await?;
     while found.events.is_empty() && !found.missed && !patience.passed() {
         let again = async {
-            tokio::time::sleep(POLL.min(patience.left())).await;
+            // The sender lives as long as it has readers.
+            let _ = news.changed().await;
             let map = context.cluster().map().await?;
             read(&context, &collection, &request, &map, page::Start::After(next)).await
         };
         (found, next) = tokio::select! {
             page = again => page?,
+            () = tokio::time::sleep_until(patience.instant()) => break,
             // A coordinator that stops should not have to wait for this call.
             () = context.coordinator.shutdown.clone().begun() => break,
         };
     }
+    EVENTS_DELIVERED.add(found.events.len() as u64);
     Ok(found)
 }
 

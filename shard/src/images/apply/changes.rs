@@ -1,13 +1,15 @@
 //! Collects what committed commands change, one after the other.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ImageCommand, ImageOutcome, ImageRefusal, StoredCollection, StoredOutcome};
+use omma_proto::internal::v1::{
+    ImageCommand, ImageOutcome, ImageRefusal, StoredCollection, StoredOutcome, SubscriptionKey,
+};
 use prost::Message;
 
 use super::command::{fingerprint, parts, refused, slot_of_part};
@@ -30,6 +32,8 @@ pub(super) struct PendingChanges<'a> {
     /// The collections that the batch changes.
     pub(super) collections: HashMap<u64, StoredCollection>,
     pub(super) index_changes: BTreeMap<u64, Vec<IndexChange>>,
+    /// The subscriptions whose events the batch changes.
+    pub(super) subscriptions: HashSet<SubscriptionKey>,
     /// The slots after the batch.
     pub(super) slots: Arc<Slots>,
     /// After the batch, outcomes are forgotten up to this log index.
@@ -45,6 +49,7 @@ impl<'a> PendingChanges<'a> {
             staged: Staged::new(&data.table),
             collections: HashMap::new(),
             index_changes: BTreeMap::new(),
+            subscriptions: HashSet::new(),
             slots: data.slots(),
             forgotten: data.forgotten.load(Ordering::Relaxed),
             removed_bytes: 0,
@@ -138,6 +143,7 @@ impl<'a> PendingChanges<'a> {
             collection: self.collections.entry(uid).or_insert_with(stored),
             staged: &mut self.staged,
             index_changes: self.index_changes.entry(uid).or_default(),
+            subscriptions: &mut self.subscriptions,
             slots: &self.slots,
             removed_bytes: &mut self.removed_bytes,
         }

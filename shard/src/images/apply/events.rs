@@ -1,6 +1,8 @@
 //! Adds events to the changes: new ones, those of a group without slots, and the removal of old ones.
 
-use omma_proto::internal::v1::{AdoptEvents, EventPlace, ForgetEvents, ImageOutcome, ImageRefusal, StoredEvent};
+use omma_proto::internal::v1::{
+    AdoptEvents, EventPlace, ForgetEvents, ImageOutcome, ImageRefusal, StoredEvent, SubscriptionKey,
+};
 
 use super::changes::PendingChanges;
 use super::command::RECORDS_PER_COMMAND;
@@ -13,6 +15,8 @@ use crate::images::store::events::{event, place_of, remove_event, write_event};
 impl Writer<'_, '_> {
     /// Stores an event or a head whose place is free.
     pub(super) fn add_event(&mut self, new: &StoredEvent) {
+        let (collection_uid, subscription_id) = (self.collection.uid, place_of(new).subscription_id);
+        self.subscriptions.insert(SubscriptionKey { collection_uid, subscription_id });
         write_event(&mut self.staged.batch, self.collection, new);
     }
 

@@ -57,6 +57,7 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
     }
     batch.insert(keys::RAFT, with_checksum(raft));
     batch.insert(keys::APPLIED, with_checksum(&applied.to_be_bytes()));
+    data.recent_events.lock().note(applied, changes.subscriptions);
     data.publish(NextMoment { applied, slots, batch, removed_bytes, collections, index_changes })?;
     data.forgotten.store(forgotten, Ordering::Relaxed);
     data.digest_history.lock().add(digests);

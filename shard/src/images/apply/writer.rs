@@ -1,10 +1,12 @@
 //! Changes the documents of one collection: in the table, in its indexes, and for a move of their slots.
 
+use std::collections::HashSet;
+
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
 use omma_common::schema::values::{self, Values};
 use omma_common::slot::slot_of;
-use omma_proto::internal::v1::{SlotState, StoredCollection, StoredRecord, StoredValue};
+use omma_proto::internal::v1::{SlotState, StoredCollection, StoredRecord, StoredValue, SubscriptionKey};
 use prost::Message;
 
 use crate::format::with_checksum;
@@ -25,6 +27,7 @@ pub(super) struct Writer<'w, 'a> {
     pub(super) collection: &'w mut StoredCollection,
     pub(super) staged: &'w mut Staged<'a>,
     pub(super) index_changes: &'w mut Vec<IndexChange>,
+    pub(super) subscriptions: &'w mut HashSet<SubscriptionKey>,
     pub(super) slots: &'w Slots,
     pub(super) removed_bytes: &'w mut u64,
 }

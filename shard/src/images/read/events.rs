@@ -1,7 +1,7 @@
 //! Reads events: for their readers, for their removal, and for the group that takes them over.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, StoredEvent,
+    AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
 };
 
 use crate::group::state_machine::StateError;
@@ -55,6 +55,13 @@ impl ImageState {
             Ok(true)
         })?;
         Ok(ListGroupEventsResponse { events, last_key })
+    }
+
+    /// The subscriptions that may have got events after log `index`. Does not block.
+    pub fn poll_events(&self, index: u64) -> PollEventsResponse {
+        let data = self.data();
+        let applied = data.applied();
+        data.recent_events.lock().after(index, applied)
     }
 
     /// Some events to remove. `kept_from` is the time in microseconds from which those of a subscription are kept; `None` if it is gone.

@@ -13,6 +13,7 @@ use super::collections::Collections;
 use super::digest_history::DigestHistory;
 use super::generations::{checkpoints_of, state_table};
 use super::preload::Preloaded;
+use super::recent_events::RecentEvents;
 use crate::format::{open_message, open_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
@@ -40,6 +41,7 @@ pub(in crate::images) struct ReplicaData {
     pub(super) retired: Mutex<VecDeque<Retired>>,
     /// Digests at recent indexes.
     pub(in crate::images) digest_history: Mutex<DigestHistory>,
+    pub(in crate::images) recent_events: Mutex<RecentEvents>,
     /// Ids and embeddings for searches.
     pub(in crate::images) cache: CachePart,
     /// Approximate size of what was removed from the table since its last compaction.
@@ -87,6 +89,7 @@ impl ReplicaData {
             published: Mutex::new(Published { applied, slots, table: None, lease: Arc::default() }),
             retired: Mutex::default(),
             digest_history: Mutex::default(),
+            recent_events: Mutex::new(RecentEvents::new(applied)),
             cache: config.record_cache.part(),
             removed_bytes: AtomicU64::new(removed),
             forgotten: AtomicU64::new(outcomes::open_table(&table)?),

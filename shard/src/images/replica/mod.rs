@@ -8,6 +8,7 @@ pub(super) mod generations;
 mod open;
 pub(super) mod preload;
 pub(super) mod published;
+mod recent_events;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
