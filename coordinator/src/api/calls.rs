@@ -66,7 +66,7 @@ fn of_images(t: &mut Table) {
     t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/delete")
         .route(DELETE, "/v1/collections/{collection}/images/{id}", http::images::delete());
-    t.in_collection(Write, delete_matching::delete_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
+    t.change_in(Write, delete_matching::delete_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/delete-matching");
 }
 
@@ -76,31 +76,31 @@ fn of_backups(t: &mut Table) {
     t.in_collection(Admin, snapshots::read, snapshots::scope_of_read).plain(GET, "/v1/collections/{collection}/backup");
     t.in_collection(Admin, restore::images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/restore/images");
-    t.call(Admin, restore::collection, |m| Collection(&m.collection))
+    t.change(Admin, restore::collection, |m| Collection(&m.collection))
         .plain(POST, "/v1/collections/{collection}/restore");
 }
 
 fn of_the_cluster(t: &mut Table) {
     t.call(Admin, cluster::cluster_status, |_| Cluster).polled().route(GET, "/v1/cluster", http::cluster::status());
     t.call(Admin, nodes::list_moves, |_| Cluster).polled().plain(GET, "/v1/cluster/moves");
-    t.call(Admin, nodes::pause, |_| Cluster).plain(POST, "/v1/cluster/moves/pause");
-    t.call(Admin, nodes::resume, |_| Cluster).plain(POST, "/v1/cluster/moves/resume");
-    t.call(Admin, nodes::set_group_count, |_| Cluster).plain(PUT, "/v1/cluster/group-count");
-    t.call(Admin, nodes::drain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/drain");
-    t.call(Admin, nodes::undrain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/undrain");
-    t.call(Admin, nodes::remove, |_| Cluster).plain(DELETE, "/v1/cluster/nodes/{node}");
+    t.change(Admin, nodes::pause, |_| Cluster).plain(POST, "/v1/cluster/moves/pause");
+    t.change(Admin, nodes::resume, |_| Cluster).plain(POST, "/v1/cluster/moves/resume");
+    t.change(Admin, nodes::set_group_count, |_| Cluster).plain(PUT, "/v1/cluster/group-count");
+    t.change(Admin, nodes::drain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/drain");
+    t.change(Admin, nodes::undrain, |_| Cluster).plain(POST, "/v1/cluster/nodes/{node}/undrain");
+    t.change(Admin, nodes::remove, |_| Cluster).plain(DELETE, "/v1/cluster/nodes/{node}");
 }
 
 /// Changes take no alias: they could meet a collection of the same name that was created just now.
 fn of_collections(t: &mut Table) {
     t.call(Read, collections::list, |_| Deferred).plain(GET, "/v1/collections");
     t.call(Read, collections::get, |m| CollectionOrAlias(&m.collection)).plain(GET, "/v1/collections/{collection}");
-    t.call(Admin, collections::create, |m| Collection(&m.collection)).plain(PUT, "/v1/collections/{collection}");
-    t.call(Admin, collections::update, |m| Collection(&m.collection)).plain(PATCH, "/v1/collections/{collection}");
-    t.call(Admin, collections::delete, |m| Collection(&m.collection)).plain(DELETE, "/v1/collections/{collection}");
+    t.change(Admin, collections::create, |m| Collection(&m.collection)).plain(PUT, "/v1/collections/{collection}");
+    t.change(Admin, collections::update, |m| Collection(&m.collection)).plain(PATCH, "/v1/collections/{collection}");
+    t.change(Admin, collections::delete, |m| Collection(&m.collection)).plain(DELETE, "/v1/collections/{collection}");
     t.call(Read, aliases::list, |_| Deferred).plain(GET, "/v1/aliases");
-    t.call(Admin, aliases::set, |m| Collection(&m.collection)).plain(PUT, "/v1/aliases/{alias}");
-    t.call(Admin, aliases::delete, |m| Collection(&m.alias)).plain(DELETE, "/v1/aliases/{alias}");
+    t.change(Admin, aliases::set, |m| Collection(&m.collection)).plain(PUT, "/v1/aliases/{alias}");
+    t.change(Admin, aliases::delete, |m| Collection(&m.alias)).plain(DELETE, "/v1/aliases/{alias}");
     t.call(Read, aliases::get, |m| CollectionOrAlias(&m.alias)).plain(GET, "/v1/aliases/{alias}");
 }
 
@@ -108,29 +108,29 @@ fn of_models(t: &mut Table) {
     t.call(Read, models::list, |_| Deferred).or(Admin).plain(GET, "/v1/models");
     t.call(Admin, models::upload, |_| Cluster).polled().plain(POST, "/v1/model-files");
     t.call(Admin, models::load, |_| Cluster).plain(PUT, "/v1/models/{model}");
-    t.call(Admin, models::delete, |_| Cluster).plain(DELETE, "/v1/models/{model}");
+    t.change(Admin, models::delete, |_| Cluster).plain(DELETE, "/v1/models/{model}");
 }
 
 /// A job's collection is only known from the metadata, so the handlers check the right to it. Whoever may start a job may
 /// follow it.
 fn of_fields_and_jobs(t: &mut Table) {
-    t.call(Admin, fields::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/fields");
-    t.call(Admin, fields::drop, |m| Collection(&m.collection))
+    t.change(Admin, fields::add, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/fields");
+    t.change(Admin, fields::drop, |m| Collection(&m.collection))
         .plain(DELETE, "/v1/collections/{collection}/fields/{field}");
     t.call(Read, jobs::list, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs");
     t.call(Read, jobs::get, |_| Deferred).or(Write).or(Admin).plain(GET, "/v1/jobs/{job_id}");
-    t.call(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
-    t.call(Write, jobs::resume, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/resume");
-    t.call(Write, jobs::cancel, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/cancel");
+    t.change(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
+    t.change(Write, jobs::resume, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/resume");
+    t.change(Write, jobs::cancel, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/cancel");
 }
 
 fn of_duplicates(t: &mut Table) {
-    t.in_collection(Write, duplicates::find, |m| CollectionOrAlias(&m.collection))
+    t.change_in(Write, duplicates::find, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
         .plain(POST, "/v1/collections/{collection}/duplicates");
     t.in_collection(Read, duplicates::list, |m| CollectionOrAlias(&m.collection))
         .plain(GET, "/v1/collections/{collection}/duplicates");
-    t.in_collection(Write, duplicates::decide, |m| CollectionOrAlias(&m.collection))
+    t.change_in(Write, duplicates::decide, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/duplicates/decisions");
     t.in_collection(Read, duplicates::search_duplicates, |m| CollectionOrAlias(&m.collection))
         .route(POST, "/v1/collections/{collection}/duplicates/search", http::duplicates::by_body())
@@ -142,21 +142,21 @@ fn of_duplicates(t: &mut Table) {
 fn of_learning(t: &mut Table) {
     t.in_collection(Read, search::recommend, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/recommend");
-    t.call(Admin, learn::learn, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/learn");
+    t.change(Admin, learn::learn, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/learn");
     t.in_collection(Read, projections::get, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
         .plain(GET, "/v1/collections/{collection}/fields/{field}/projection");
 }
 
 fn of_subscriptions(t: &mut Table) {
-    t.in_collection(Write, subscriptions::create, |m| CollectionOrAlias(&m.collection))
+    t.change_in(Write, subscriptions::create, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
         .plain(PUT, "/v1/collections/{collection}/subscriptions/{subscription}");
     t.in_collection(Read, subscriptions::list, |m| CollectionOrAlias(&m.collection))
         .or(Write)
         .or(Admin)
         .plain(GET, "/v1/collections/{collection}/subscriptions");
-    t.in_collection(Write, subscriptions::delete, |m| CollectionOrAlias(&m.collection))
+    t.change_in(Write, subscriptions::delete, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
         .plain(DELETE, "/v1/collections/{collection}/subscriptions/{subscription}");
     t.in_collection(Read, events::list, |m| CollectionOrAlias(&m.collection))

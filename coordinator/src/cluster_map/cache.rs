@@ -202,7 +202,7 @@ impl ClusterCache {
     fn metadata_request(&self, linearizable: bool) -> GetMetadataRequest {
         let (known_version, known_cluster_id) =
             self.known_map().map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
-        GetMetadataRequest { linearizable, known_version, known_cluster_id, backup_of: 0 }
+        GetMetadataRequest { linearizable, known_version, known_cluster_id, ..Default::default() }
     }
 
     async fn poll_all(&self) {

@@ -39,6 +39,7 @@ impl MetadataService for FakeNode {
             leaders: leaders.collect(),
             traits: Default::default(),
             sources: Vec::new(),
+            answer: None,
         }))
     }
 

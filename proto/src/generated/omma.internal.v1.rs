@@ -194,6 +194,9 @@ pub struct Metadata {
     /// The latest requests of clients that had an effect, the oldest first. Coordinators do not get them.
     #[prost(message, repeated, tag = "18")]
     pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
+    /// What clients were answered, the oldest first. Coordinators get one when they ask for it.
+    #[prost(message, repeated, tag = "30")]
+    pub answers: ::prost::alloc::vec::Vec<KeptAnswer>,
     /// Ordered by name, the default model among them.
     #[prost(message, repeated, tag = "19")]
     pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
@@ -348,6 +351,25 @@ impl ::prost::Name for RememberedRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.RememberedRequest".into()
+    }
+}
+/// The answer to a request of the public API, which each retry gets.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptAnswer {
+    #[prost(message, optional, tag = "1")]
+    pub request: ::core::option::Option<RequestIdentity>,
+    /// The encoded response.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub answer: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for KeptAnswer {
+    const NAME: &'static str = "KeptAnswer";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.KeptAnswer".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.KeptAnswer".into()
     }
 }
 /// A shard node.
@@ -507,7 +529,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<RequestIdentity>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -559,6 +581,9 @@ pub mod metadata_command {
         UpdateCollection(super::UpdateCollection),
         #[prost(message, tag = "22")]
         RememberRequest(super::RememberRequest),
+        /// Refused (STALE_EPOCH) if the request has an answer already.
+        #[prost(message, tag = "40")]
+        KeepAnswer(super::KeptAnswer),
         /// Adds a model that the nodes have loaded. No effect if the cluster has it.
         #[prost(message, tag = "23")]
         PutModel(super::super::super::v1::Model),
@@ -2752,6 +2777,9 @@ pub struct GetMetadataRequest {
     /// Leave the embeddings in the subscriptions of the collection with this uid, for its backup.
     #[prost(uint64, tag = "4")]
     pub backup_of: u64,
+    /// Also return the answer that is kept for this request.
+    #[prost(message, optional, tag = "5")]
+    pub answer_to: ::core::option::Option<RequestIdentity>,
 }
 impl ::prost::Name for GetMetadataRequest {
     const NAME: &'static str = "GetMetadataRequest";
@@ -2781,6 +2809,9 @@ pub struct GetMetadataResponse {
     /// The sources without settings that this node has. Only with the metadata.
     #[prost(message, repeated, tag = "4")]
     pub sources: ::prost::alloc::vec::Vec<FieldSource>,
+    /// See GetMetadataRequest.answer_to. Absent if there is none.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub answer: ::core::option::Option<::prost::bytes::Bytes>,
 }
 impl ::prost::Name for GetMetadataResponse {
     const NAME: &'static str = "GetMetadataResponse";

@@ -16,6 +16,7 @@ use super::errors::{self, cluster_forming};
 use super::shard_api::{ApiResult, RpcResult};
 use crate::features;
 use crate::group::Barrier;
+use crate::metadata::answers;
 use crate::node::{Node, peers};
 
 #[tonic::async_trait]
@@ -35,6 +36,7 @@ impl MetadataService for Node {
         Ok(Response::new(GetMetadataResponse {
             metadata: newer.then(|| for_coordinators(&metadata, request.backup_of)),
             sources: if newer { features::addable() } else { Vec::new() },
+            answer: request.answer_to.and_then(|request| answers::find(&metadata, &request)),
             leaders: self.leader_hints(),
             traits: self.models.traits(),
         }))
@@ -78,7 +80,7 @@ impl MetadataService for Node {
 
 /// The metadata without their large parts, which only shard nodes need, and the backup of the collection `backup_of`.
 fn for_coordinators(metadata: &Metadata, backup_of: u64) -> Metadata {
-    let mut metadata = Metadata { requests: Vec::new(), ..metadata.clone() };
+    let mut metadata = Metadata { requests: Vec::new(), answers: Vec::new(), ..metadata.clone() };
     metadata
         .subscriptions
         .iter_mut()

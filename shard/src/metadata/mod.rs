@@ -2,6 +2,7 @@
 //! get replicas.
 
 mod aliases;
+pub(crate) mod answers;
 mod collections;
 mod effect;
 pub(crate) mod feature_level;

@@ -6,7 +6,9 @@ use omma_proto::internal::v1::{FormCluster, Metadata, MetadataCommand, MetadataO
 use omma_proto::v1::{Collection, Model};
 
 use super::effect::{Applied, Changed, Effect, done};
-use super::{aliases, collections, feature_level, fields, groups, jobs, models, moves, nodes, requests, subscriptions};
+use super::{
+    aliases, answers, collections, feature_level, fields, groups, jobs, models, moves, nodes, requests, subscriptions,
+};
 
 /// Applies the command at log `index`.
 pub(super) fn apply(metadata: &mut Metadata, index: u64, command: MetadataCommand) -> MetadataOutcome {
@@ -67,6 +69,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::SetAlias(set)) => aliases::set(metadata, set),
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => collections::update(metadata, update),
+        Some(Command::KeepAnswer(answer)) => without_collection(answers::keep(metadata, answer)),
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         Some(Command::PutModel(model)) => without_collection(models::put(metadata, model)),
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),

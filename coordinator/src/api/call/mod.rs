@@ -1,5 +1,6 @@
 //! What calls have in common: their table, what they go through before and after their handlers, and how writes are identified.
 
+mod first_answer;
 #[cfg(any(test, fuzzing))]
 pub(super) mod fuzzed;
 pub(super) mod propose;

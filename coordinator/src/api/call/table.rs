@@ -19,6 +19,7 @@ use tonic::server::Grpc;
 use tower::service_fn;
 
 use super::Api;
+use super::first_answer::{self, Change};
 #[cfg(any(test, fuzzing))]
 use super::fuzzed;
 use super::unary::{self, Rpc, ScopeOf};
@@ -117,6 +118,43 @@ impl Table {
         self.add(
             role,
             serve,
+            #[cfg(any(test, fuzzing))]
+            fuzzed::in_collection(handler),
+        )
+    }
+
+    /// As [`Table::call`], for a request whose retries get its [`first_answer`].
+    pub(crate) fn change<Req: ApiMessage + Change, Res: ApiMessage, Fut>(
+        &mut self,
+        role: Role,
+        handler: fn(Context, Req) -> Fut,
+        scope: ScopeOf<Req>,
+    ) -> NewRow<'_, Req, Res>
+    where
+        Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+    {
+        self.add(
+            role,
+            serve_unary(scope, move |context, message| first_answer::or_else(context, message, handler)),
+            #[cfg(any(test, fuzzing))]
+            fuzzed::handler(handler),
+        )
+    }
+
+    /// As [`Table::in_collection`], for a request whose retries get its [`first_answer`].
+    pub(crate) fn change_in<Req: ApiMessage + Change, Res: ApiMessage, Fut>(
+        &mut self,
+        role: Role,
+        handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
+        scope: ScopeOf<Req>,
+    ) -> NewRow<'_, Req, Res>
+    where
+        Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+    {
+        let first_try = move |context, message| unary::in_collection(context, message, scope, handler);
+        self.add(
+            role,
+            serve_unary(scope, move |context, message| first_answer::or_else(context, message, first_try)),
             #[cfg(any(test, fuzzing))]
             fuzzed::in_collection(handler),
         )
