@@ -128,7 +128,7 @@ impl Drop for RpcSpan {
 /// Notes in the current span which collection its call names, if any. The name need not be valid.
 pub fn note_collection(name: &str) {
     if !name.is_empty() {
-        set(&Span::current(), "omma.collection", String::from(&*shown_collection_name(name)));
+        set(&Span::current(), "omma.collection", shown_collection_name(name).to_owned());
     }
 }
 

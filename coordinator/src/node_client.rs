@@ -135,6 +135,7 @@ requests! {
         Write delete_images(DeleteImagesRequest.header) -> DeleteImagesResponse;
         Write import_records(ImportRecordsRequest.header) -> ImportRecordsResponse;
         Write drop_collection(DropCollectionRequest.header) -> DropCollectionResponse;
+        Lookup recall_put(RecallPutRequest.header) -> RecallPutResponse;
         Lookup get_images(GetImagesRequest.header) -> GetImagesResponse;
         Read search_group(SearchGroupRequest.header) -> SearchGroupResponse;
         Read list_group(ListGroupRequest.header) -> ListGroupResponse;

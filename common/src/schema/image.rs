@@ -1,7 +1,7 @@
 //! Turns the values that shard groups return into what callers see.
 
-use omma_proto::internal::v1::{CarryOver, GroupImage};
-use omma_proto::v1::{Collection, Embedding, Image};
+use omma_proto::internal::v1::{CarryOver, GroupImage, PutRecord};
+use omma_proto::v1::{Collection, Embedding, Image, NewImage};
 use prost::Message;
 use prost_types::Timestamp;
 
@@ -89,4 +89,10 @@ pub fn timestamp(micros: i64) -> Timestamp {
 /// The inverse of [`timestamp`].
 pub fn micros(time: Timestamp) -> i64 {
     time.seconds.saturating_mul(MICROS).saturating_add(i64::from(time.nanos) / 1000)
+}
+
+/// As much of an image's record as it takes to recognise a retry, and to answer it.
+pub fn outline(image: &NewImage, intent: &[u8]) -> PutRecord {
+    let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
+    PutRecord { id: image.id.clone(), intent: intent.to_vec().into(), expected_etag, ..PutRecord::default() }
 }

@@ -179,6 +179,13 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tried with real shard nodes"))
     }
 
+    async fn recall_put(
+        &self,
+        _: Request<node::RecallPutRequest>,
+    ) -> Result<Response<node::RecallPutResponse>, Status> {
+        Ok(Response::new(node::RecallPutResponse::default()))
+    }
+
     async fn read_model_file(
         &self,
         _: Request<node::ReadModelFileRequest>,

@@ -6,6 +6,7 @@ use omma_client::filter::exists;
 use omma_client::{IngestOptions, ListOptions, Omma, image_from_embedding};
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1 as pb;
+use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -117,5 +118,34 @@ async fn later_calls_of_a_deletion_keep_its_collection() -> Result<()> {
     omma.delete_collection(&first.name).await?;
     let gone = client.delete_matching_images(by_filter).await.err().context("it went on in another collection")?;
     ensure!(gone.code() == tonic::Code::NotFound && ids(&omma, &second).await? == "ab", "{gone}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
+    let (omma, [first, second]) = prepare("switch-compare").await?;
+    omma.delete_images(&second.name, vec!["a".to_owned(), "b".to_owned()]).await?;
+    let (collection, reference) = ("switch-compare".to_owned(), "switch-compare".to_owned());
+    let mut request = pb::CompareCollectionsRequest { collection, reference, page_size: 1, ..Default::default() };
+    let mut client = DuplicateServiceClient::new(Cluster::shared().await?.client()?.link());
+    request.page_token = client.compare_collections(request.clone()).await?.into_inner().next_page_token;
+    omma.set_alias("switch-compare", &second.name).await?;
+    let page = client.compare_collections(request.clone()).await?.into_inner();
+    ensure!(page.images.first().is_some_and(|image| image.id == "b" && image.duplicates[0].id == "a"), "{page:?}");
+    let other = client.compare_collections(pb::CompareCollectionsRequest { reference: first.name, ..request }).await;
+    ensure!(other.is_err_and(|refused| refused.code() == tonic::Code::InvalidArgument), "a token fits any reference");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_keeps_its_collection() -> Result<()> {
+    let (omma, [_, second]) = prepare("switch-backup").await?;
+    omma.put_images(&second.name, vec![image("c")]).await?;
+    let (begun, mut count) = (omma.begin_backup("switch-backup", &[]).await?, 0);
+    omma.set_alias("switch-backup", &second.name).await?;
+    for snapshot in begun.group_backups {
+        count += omma.read_backup("switch-backup", &snapshot.backup_token, "").await?.images.len();
+    }
+    ensure!(count == 2, "{count} images");
     Ok(())
 }

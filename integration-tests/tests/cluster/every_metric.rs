@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::damage;
+use crate::waiting_readers::await_event;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -114,6 +115,11 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
     let full =
         ["omma_shard_refused_total", "omma_coordinator_refused_total", "omma_queue_length", "omma_rpc_in_flight"];
     watcher.until_seen("too much at once", &full, async || at_once(client, &picture, &vector).await).await?;
+
+    let reader = await_event(client, "vectors", "s", vector.clone()).await?;
+    watcher.until_seen("a reader of events", &["omma_subscription_readers"], async || Ok(())).await?;
+    client.store("vectors", vec![vector_image("awaited", vector)], PATIENCE).await?;
+    reader.await??;
 
     let deleted: Vec<String> = (0..1_000).map(|i| format!("v{i}")).collect();
     let deleted: Vec<&str> = deleted.iter().map(String::as_str).collect();

@@ -153,7 +153,7 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     let first = client.collections().learn_projection(request.clone()).await?.into_inner();
     client.store("things", images(210..220), PATIENCE).await?;
     let again = client.collections().learn_projection(request).await?.into_inner();
-    ensure!((&again.field, again.job_id) == (&first.field, first.job_id), "{first:?}, then {again:?}");
+    ensure!(again == first, "{first:?}, then {again:?}");
     client.wait_for_job(first.job_id, PATIENCE).await?;
 
     cluster.restart(0)?;

@@ -57,6 +57,7 @@ mod storms;
 mod subscriptions;
 mod thousand_pictures;
 mod traces;
+mod waiting_readers;
 mod wiped_node;
 mod write_and_search;
 

@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const SOMETIMES: &[&str] = &["omma_checkpoint_age_seconds"];
 
 /// Waits until `check` succeeds.
-async fn until<T>(what: &str, check: impl AsyncFn() -> Result<T>) -> Result<T> {
+pub(crate) async fn until<T>(what: &str, check: impl AsyncFn() -> Result<T>) -> Result<T> {
     let begin = Instant::now();
     loop {
         match check().await {
@@ -32,7 +32,7 @@ async fn until<T>(what: &str, check: impl AsyncFn() -> Result<T>) -> Result<T> {
     }
 }
 
-async fn all_samples(cluster: &Cluster) -> Result<Vec<Sample>> {
+pub(crate) async fn all_samples(cluster: &Cluster) -> Result<Vec<Sample>> {
     let mut all = Vec::new();
     for port in cluster.admin_ports() {
         all.extend(admin::metrics(port).await?);

@@ -1,5 +1,5 @@
-//! A repeated write takes effect once, on every route that writes. The routes come from the server's OpenAPI document: a
-//! new one fails this test until it has a case here, or is listed as a read.
+//! A repeated write takes effect once and gets its whole first answer, on every route that writes. The routes come from the
+//! server's OpenAPI document: a new one fails this test until it has a case here, or is listed as a read.
 
 use std::time::Duration;
 
@@ -30,12 +30,8 @@ const READS: [&str; 6] = [
 /// Routes that write without a request id: a file's digest and a model's files say what is meant.
 const BY_CONTENT: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
 
-/// Routes that need many images or a finished job; `duplicates.rs` and `learning.rs` repeat them.
-const ELSEWHERE: [&str; 3] = [
-    "POST /v1/collections/{collection}/duplicates",
-    "POST /v1/collections/{collection}/duplicates/decisions",
-    "POST /v1/collections/{collection}/learn",
-];
+/// Routes that need many images; `learning.rs` repeats them.
+const ELSEWHERE: [&str; 1] = ["POST /v1/collections/{collection}/learn"];
 
 /// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
 struct Case {
@@ -43,7 +39,7 @@ struct Case {
     before: &'static [&'static str],
     /// The write that is sent twice.
     write: &'static str,
-    /// Changes between the two, which a second effect would undo.
+    /// Changes between the two, which a second effect would undo, or which would lead to another answer.
     between: &'static [&'static str],
 }
 
@@ -63,6 +59,11 @@ const PAUSE: &str = "POST jobs/JOB/pause";
 const RESUME: &str = "POST jobs/JOB/resume";
 const WATCH: &str = r#"PUT collections/$/subscriptions/s {"embedding": [1, 0], "min_score": 0}"#;
 const UNWATCH: &str = "DELETE collections/$/subscriptions/s";
+const DELETE: &str = "DELETE collections/$";
+const REMOVE: &str = "DELETE collections/$/images/a";
+const PUT_COPY: &str = r#"PUT collections/$/images/b {"embedding": [1, 0]}"#;
+const FIND: &str = "POST collections/$/duplicates {}";
+const CREATE_WIDER: &str = r#"PUT collections/$-2 {"vector_space": {"id": "w", "dimension": 3}}"#;
 const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
 const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 
@@ -85,7 +86,14 @@ const OF_IMAGES: [(&str, &str); 7] = [
 
 /// `NODE` is a node without replicas, `SPARE` a drained one.
 #[rustfmt::skip]
-const OTHERS: [Case; 20] = [
+const OTHERS: &[Case] = &[
+    Case { route: "POST /v1/collections/{collection}/duplicates", before: &[CREATE, PUT], write: FIND, between: &[PUT_COPY] },
+    Case { route: "POST /v1/collections/{collection}/duplicates/decisions", before: &[CREATE, PUT, PUT_COPY, FIND],
+        write: r#"POST collections/$/duplicates/decisions {"hide": ["b"]}"#, between: &[REMOVE] },
+    Case { route: "POST /v1/collections/{collection}/delete-matching", before: &[CREATE, PUT],
+        write: r#"POST collections/$/delete-matching {"filter": "not v = 2"}"#, between: &[PUT_COPY] },
+    Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, PUT],
+        write: r#"PUT collections/$/subscriptions/s {"image_id": "a", "min_score": 0}"#, between: &[REMOVE] },
     Case { route: "POST /v1/collections/{collection}/restore", before: &[], write: RESTORE, between: &["DELETE collections/$"] },
     Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE], write: WATCH, between: &[UNWATCH] },
     Case { route: "DELETE /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, WATCH], write: UNWATCH, between: &[WATCH] },
@@ -111,6 +119,13 @@ const OTHERS: [Case; 20] = [
         between: &["POST cluster/nodes/NODE/undrain"] },
     Case { route: "POST /v1/cluster/nodes/{node}/undrain", before: &[], write: "POST cluster/nodes/NODE/undrain",
         between: &["POST cluster/nodes/NODE/drain"] },
+];
+
+/// The ways to put the image `n`, which has the JSON members `IMAGE`.
+const PUTS: [&str; 3] = [
+    "PUT collections/$-live/images/n {IMAGE}",
+    r#"POST collections/$-live/images {"images": [{"id": "n", IMAGE}]}"#,
+    r#"POST collections/$-live/ingest {"id": "n", IMAGE}"#,
 ];
 
 struct Api {
@@ -149,6 +164,15 @@ impl Api {
                 (status, answer) = self.send(request, name, "").await?;
             }
             ensure!(status == 200, "{request}: {answer}");
+            self.finish_job(request, &answer).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the job that a request has started, which could still change what comes next.
+    async fn finish_job(&self, request: &str, answer: &Value) -> Result<()> {
+        if let Some(job_id) = answer["job"]["job_id"].as_u64().filter(|_| !request.contains("JOB")) {
+            self.cluster.client()?.wait_for_job(job_id, PATIENCE).await?;
         }
         Ok(())
     }
@@ -184,16 +208,13 @@ impl Api {
         self.all(before, name).await?;
         let first = self.send(write, name, key).await?;
         ensure!(first.0 == 200 && first.1.get("error").is_none(), "{write}: {first:?}");
-        if let Some(job_id) = first.1["job"]["job_id"].as_u64() {
-            ensure!(first.1["job"]["state"] == "done", "job {job_id} could still delete what comes next: {first:?}");
-        }
+        ensure!(!write.contains("find_duplicates") || first.1.to_string().contains("identical"), "{write}: {first:?}");
+        self.finish_job(write, &first.1).await?;
         self.all(between, name).await?;
         let state = self.state(name).await?;
         let second = self.send(write, name, key).await?;
         Ok(match self.state(name).await? == state {
             false => Some(format!("{write}: had a second effect")),
-            // These show the job as it is now.
-            true if write.contains("JOB") && second.0 == first.0 => None,
             true => (second != first).then(|| format!("{write}: answered {first:?}, and then {second:?}")),
         })
     }
@@ -236,8 +257,18 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
         let (before, write) = ([CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS], write.replace('$', "$-live"));
         problems.extend(api.repeat(&before, &write, &[PUT_NEWER, SWITCH]).await?);
     }
+    for put in PUTS {
+        let write =
+            put.replace("IMAGE", r#""embedding": [1, 0], "embeddings": {"v": [0, 1]}, "find_duplicates": true"#);
+        for between in [&[REMOVE, PUT_COPY][..], &[DROP], &[CREATE_WIDER, SWITCH]] {
+            problems.extend(api.repeat(&[CREATE, ADD, PUT, ALIAS], &write, between).await?);
+        }
+    }
     for Case { before, write, between, .. } in OTHERS {
         problems.extend(api.repeat(before, write, between).await?);
+        if before.contains(&CREATE) && write.contains("collections/$/") {
+            problems.extend(api.repeat(before, write, &[DELETE]).await?);
+        }
     }
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
     other_uses_of_a_key_are_refused(&api).await

@@ -2258,9 +2258,12 @@ pub struct PutRecord {
     /// Each becomes an event if the record creates or changes an image.
     #[prost(message, repeated, tag = "8")]
     pub matches: ::prost::alloc::vec::Vec<SubscriptionMatch>,
-    /// What the caller has asked for, if the values were computed from stored ones. A retry is recognised by it.
+    /// What the caller has asked for, or a digest of that. If it is set, a retry is recognised by it, and not by the values.
     #[prost(bytes = "bytes", tag = "9")]
     pub intent: ::prost::bytes::Bytes,
+    /// The copies that the caller is told of. They are kept with the outcome.
+    #[prost(message, repeated, tag = "10")]
+    pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::Duplicate>,
 }
 impl ::prost::Name for PutRecord {
     const NAME: &'static str = "PutRecord";
@@ -2465,7 +2468,7 @@ impl ::prost::Name for AdoptEvents {
     }
 }
 /// Result of a command.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageOutcome {
     /// For a put: the effect of each record, and for SetFields of each value. UNSPECIFIED if the image is not the expected one.
     #[prost(enumeration = "super::super::v1::PutEffect", repeated, tag = "1")]
@@ -2482,6 +2485,9 @@ pub struct ImageOutcome {
     /// For a client's delete: the collection of its first attempt. An alias may lead a retry to another one.
     #[prost(uint64, tag = "5")]
     pub collection_uid: u64,
+    /// For a put: see PutRecord.duplicates. Only images that have some.
+    #[prost(message, repeated, tag = "6")]
+    pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
 }
 impl ::prost::Name for ImageOutcome {
     const NAME: &'static str = "ImageOutcome";
@@ -6466,6 +6472,9 @@ pub struct PutImagesRequest {
     /// Identifies the client, so that each gets its share of the encoder; 0 if unknown.
     #[prost(fixed64, tag = "4")]
     pub client: u64,
+    /// One for each image, if the client may repeat the request: see PutRecord.intent.
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub intents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 impl ::prost::Name for PutImagesRequest {
     const NAME: &'static str = "PutImagesRequest";
@@ -6492,6 +6501,46 @@ impl ::prost::Name for PutImagesResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.PutImagesResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecallPutRequest {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<GroupRequestHeader>,
+    /// Only with their ids and intents, and an expected_etag if they are conditional.
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<PutRecord>,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "4")]
+    pub client: u64,
+}
+impl ::prost::Name for RecallPutRequest {
+    const NAME: &'static str = "RecallPutRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RecallPutRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RecallPutRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecallPutResponse {
+    /// Of the images that an earlier try has written, by their positions.
+    #[prost(btree_map = "uint32, message", tag = "1")]
+    pub results: ::prost::alloc::collections::BTreeMap<u32, super::super::v1::PutResult>,
+    #[prost(uint64, tag = "2")]
+    pub applied_index: u64,
+}
+impl ::prost::Name for RecallPutResponse {
+    const NAME: &'static str = "RecallPutResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.RecallPutResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.RecallPutResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7497,6 +7546,31 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "PutImages"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns what an earlier try of a put has done, and changes nothing.
+        pub async fn recall_put(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecallPutRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecallPutResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.ShardService/RecallPut",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "RecallPut"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn delete_images(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
@@ -8176,6 +8250,14 @@ pub mod shard_service_server {
             tonic::Response<super::PutImagesResponse>,
             tonic::Status,
         >;
+        /// Returns what an earlier try of a put has done, and changes nothing.
+        async fn recall_put(
+            &self,
+            request: tonic::Request<super::RecallPutRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecallPutResponse>,
+            tonic::Status,
+        >;
         async fn delete_images(
             &self,
             request: tonic::Request<super::DeleteImagesRequest>,
@@ -8482,6 +8564,51 @@ pub mod shard_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.ShardService/RecallPut" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecallPutSvc<T: ShardService>(pub Arc<T>);
+                    impl<
+                        T: ShardService,
+                    > tonic::server::UnaryService<super::RecallPutRequest>
+                    for RecallPutSvc<T> {
+                        type Response = super::RecallPutResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecallPutRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ShardService>::recall_put(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecallPutSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

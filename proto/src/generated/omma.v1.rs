@@ -7377,6 +7377,1101 @@ impl Difference {
         }
     }
 }
+/// Images that are copies or other shots of one of them, the representative. An image is in one group at most.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DuplicateGroup {
+    /// The id of the representative.
+    #[prost(string, tag = "1")]
+    pub group_id: ::prost::alloc::string::String,
+    /// 2 to 1000. The representative comes first, then the others by kind and id.
+    #[prost(message, repeated, tag = "2")]
+    pub images: ::prost::alloc::vec::Vec<DuplicateImage>,
+}
+impl ::prost::Name for DuplicateGroup {
+    const NAME: &'static str = "DuplicateGroup";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicateGroup".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicateGroup".into()
+    }
+}
+/// An image of a group.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DuplicateImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// How it relates to the representative. Absent for the representative.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relation: ::core::option::Option<Relation>,
+    /// Whether to keep it: by the decisions, or else as Omma proposes. Other shots, pictures that contain the representative, and
+    /// pages or frames of larger files are kept unless they are hidden.
+    #[prost(bool, tag = "3")]
+    pub keep: bool,
+    /// For an image that is not kept: why the kept one is preferred.
+    #[prost(enumeration = "KeepReason", tag = "4")]
+    #[serde(with = "crate::json::Named::<KeepReason>")]
+    pub reason: i32,
+    #[prost(enumeration = "Decision", tag = "5")]
+    #[serde(with = "crate::json::Named::<Decision>")]
+    pub decision: i32,
+    /// Those of width, height, bytes, format, pages, taken, camera and folder that its file knows.
+    #[prost(btree_map = "string, message", tag = "6")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// Another image of the group, but not the representative, that has the same bytes. The kind of the relation is then IDENTICAL,
+    /// and only its transform concerns the representative.
+    #[prost(string, tag = "7")]
+    pub identical_to: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DuplicateImage {
+    const NAME: &'static str = "DuplicateImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicateImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicateImage".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// See CreateCollectionRequest.request_id.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FindDuplicatesRequest {
+    const NAME: &'static str = "FindDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FindDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FindDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindDuplicatesResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub job: ::core::option::Option<Job>,
+}
+impl ::prost::Name for FindDuplicatesResponse {
+    const NAME: &'static str = "FindDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.FindDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.FindDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Only groups with an image of this kind. Unspecified: all but those that only have other shots.
+    #[prost(enumeration = "DuplicateKind", tag = "2")]
+    #[serde(with = "crate::json::Named::<DuplicateKind>")]
+    pub kind: i32,
+    /// Most groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
+    #[prost(int32, tag = "3")]
+    pub page_size: i32,
+    /// next_page_token of the previous page. All other fields must be the same.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListDuplicatesRequest {
+    const NAME: &'static str = "ListDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDuplicatesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<DuplicateGroup>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Only on the first page: the images of all groups by their kinds, without the representatives.
+    #[prost(message, repeated, tag = "3")]
+    pub counts: ::prost::alloc::vec::Vec<DuplicateKindCount>,
+}
+impl ::prost::Name for ListDuplicatesResponse {
+    const NAME: &'static str = "ListDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DuplicateKindCount {
+    #[prost(enumeration = "DuplicateKind", tag = "1")]
+    #[serde(with = "crate::json::Named::<DuplicateKind>")]
+    pub kind: i32,
+    #[prost(uint64, tag = "2")]
+    pub image_count: u64,
+    /// How many of them are hidden.
+    #[prost(uint64, tag = "3")]
+    pub hidden_count: u64,
+}
+impl ::prost::Name for DuplicateKindCount {
+    const NAME: &'static str = "DuplicateKindCount";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicateKindCount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicateKindCount".into()
+    }
+}
+/// Names 1 to 1000 images in all, each once. IMAGE_NOT_FOUND if one does not exist, and then nothing is stored.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecideDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Keep these rather than what Omma proposes. They must be in groups.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
+    /// must be left to stand in for them. An image is only hidden while that one can be found.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The images of each list are never in one group again. All but a representative leave their groups at once, and none is hidden.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub not_duplicates: ::prost::alloc::vec::Vec<ImageIds>,
+    /// Forget all decisions about these. Those that had left a group come back with the next job.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See PutImagesRequest.request_id.
+    #[prost(string, tag = "6")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Only forget that these are kept or hidden.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub unhide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DecideDuplicatesRequest {
+    const NAME: &'static str = "DecideDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DecideDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DecideDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageIds {
+    /// At least 2.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ImageIds {
+    const NAME: &'static str = "ImageIds";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ImageIds".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ImageIds".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecideDuplicatesResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: ::core::option::Option<SessionToken>,
+}
+impl ::prost::Name for DecideDuplicatesResponse {
+    const NAME: &'static str = "DecideDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DecideDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DecideDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SearchDuplicatesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// An encoded picture. See NewImage.picture.
+    #[prost(bytes = "bytes", tag = "2")]
+    #[serde(with = "crate::json::Base64")]
+    pub picture: ::prost::bytes::Bytes,
+    /// Instead of a picture: a stored image, which is not among the copies.
+    #[prost(string, tag = "3")]
+    pub image_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SearchDuplicatesRequest {
+    const NAME: &'static str = "SearchDuplicatesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchDuplicatesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchDuplicatesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SearchDuplicatesResponse {
+    /// Up to 16, the closest first. Hidden images are among them.
+    #[prost(message, repeated, tag = "1")]
+    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+}
+impl ::prost::Name for SearchDuplicatesResponse {
+    const NAME: &'static str = "SearchDuplicatesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SearchDuplicatesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SearchDuplicatesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompareCollectionsRequest {
+    /// The collection whose images are looked for, such as a test set.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// The collection in which they are looked for, such as a training set. It may have other models.
+    #[prost(string, tag = "2")]
+    pub reference: ::prost::alloc::string::String,
+    /// Most images that are looked for: 1 to 64; 0 means 32.
+    #[prost(int32, tag = "3")]
+    pub page_size: i32,
+    /// next_page_token of the previous page.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CompareCollectionsRequest {
+    const NAME: &'static str = "CompareCollectionsRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CompareCollectionsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CompareCollectionsRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompareCollectionsResponse {
+    /// Only those images of the page that have copies or other shots, ordered by id.
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<DuplicatesOfImage>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Images that this page has looked for.
+    #[prost(uint32, tag = "3")]
+    pub checked_count: u32,
+    /// How many of them have no thumbnail, so that at most identical ones were found.
+    #[prost(uint32, tag = "4")]
+    pub skipped_count: u32,
+}
+impl ::prost::Name for CompareCollectionsResponse {
+    const NAME: &'static str = "CompareCollectionsResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CompareCollectionsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CompareCollectionsResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DuplicatesOfImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// See SearchDuplicatesResponse.duplicates.
+    #[prost(message, repeated, tag = "2")]
+    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+}
+impl ::prost::Name for DuplicatesOfImage {
+    const NAME: &'static str = "DuplicatesOfImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DuplicatesOfImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DuplicatesOfImage".into()
+    }
+}
+/// Why one image is preferred to another: the first of these that tells them apart.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum KeepReason {
+    Unspecified = 0,
+    /// Somebody has decided so.
+    Decided = 1,
+    NotCropped = 2,
+    /// See Relation.is_edited.
+    NotEdited = 3,
+    MorePixels = 4,
+    /// Its file knows when it was taken.
+    HasDate = 5,
+    LessCompressed = 6,
+    /// They are equally good, and its id is shorter or comes first.
+    FirstId = 7,
+}
+impl KeepReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "KEEP_REASON_UNSPECIFIED",
+            Self::Decided => "KEEP_REASON_DECIDED",
+            Self::NotCropped => "KEEP_REASON_NOT_CROPPED",
+            Self::NotEdited => "KEEP_REASON_NOT_EDITED",
+            Self::MorePixels => "KEEP_REASON_MORE_PIXELS",
+            Self::HasDate => "KEEP_REASON_HAS_DATE",
+            Self::LessCompressed => "KEEP_REASON_LESS_COMPRESSED",
+            Self::FirstId => "KEEP_REASON_FIRST_ID",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "KEEP_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "KEEP_REASON_DECIDED" => Some(Self::Decided),
+            "KEEP_REASON_NOT_CROPPED" => Some(Self::NotCropped),
+            "KEEP_REASON_NOT_EDITED" => Some(Self::NotEdited),
+            "KEEP_REASON_MORE_PIXELS" => Some(Self::MorePixels),
+            "KEEP_REASON_HAS_DATE" => Some(Self::HasDate),
+            "KEEP_REASON_LESS_COMPRESSED" => Some(Self::LessCompressed),
+            "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
+            _ => None,
+        }
+    }
+}
+/// What somebody has decided about an image.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Decision {
+    /// Nothing.
+    Unspecified = 0,
+    Kept = 1,
+    Hidden = 2,
+}
+impl Decision {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DECISION_UNSPECIFIED",
+            Self::Kept => "DECISION_KEPT",
+            Self::Hidden => "DECISION_HIDDEN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DECISION_UNSPECIFIED" => Some(Self::Unspecified),
+            "DECISION_KEPT" => Some(Self::Kept),
+            "DECISION_HIDDEN" => Some(Self::Hidden),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod duplicate_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
+    /// thumbnails, only identical ones are found. Omma deletes nothing.
+    #[derive(Debug, Clone)]
+    pub struct DuplicateServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl DuplicateServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> DuplicateServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DuplicateServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DuplicateServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
+        /// at images that are new or changed since the previous job.
+        pub async fn find_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/FindDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "FindDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the groups that the latest job has found, in the order of their ids.
+        pub async fn list_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/ListDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "ListDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
+        pub async fn decide_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecideDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DecideDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/DecideDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "DecideDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the stored copies of one picture. Needs no job, and stores nothing.
+        pub async fn search_duplicates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SearchDuplicatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/SearchDuplicates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.DuplicateService", "SearchDuplicates"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
+        /// nothing.
+        pub async fn compare_collections(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CompareCollectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareCollectionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.DuplicateService/CompareCollections",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.v1.DuplicateService", "CompareCollections"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod duplicate_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
+    #[async_trait]
+    pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
+        /// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
+        /// at images that are new or changed since the previous job.
+        async fn find_duplicates(
+            &self,
+            request: tonic::Request<super::FindDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Lists the groups that the latest job has found, in the order of their ids.
+        async fn list_duplicates(
+            &self,
+            request: tonic::Request<super::ListDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
+        async fn decide_duplicates(
+            &self,
+            request: tonic::Request<super::DecideDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DecideDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Returns the stored copies of one picture. Needs no job, and stores nothing.
+        async fn search_duplicates(
+            &self,
+            request: tonic::Request<super::SearchDuplicatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SearchDuplicatesResponse>,
+            tonic::Status,
+        >;
+        /// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
+        /// nothing.
+        async fn compare_collections(
+            &self,
+            request: tonic::Request<super::CompareCollectionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareCollectionsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
+    /// thumbnails, only identical ones are found. Omma deletes nothing.
+    #[derive(Debug)]
+    pub struct DuplicateServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DuplicateServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DuplicateServiceServer<T>
+    where
+        T: DuplicateService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.DuplicateService/FindDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::FindDuplicatesRequest>
+                    for FindDuplicatesSvc<T> {
+                        type Response = super::FindDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::find_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/ListDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::ListDuplicatesRequest>
+                    for ListDuplicatesSvc<T> {
+                        type Response = super::ListDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::list_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/DecideDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecideDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::DecideDuplicatesRequest>
+                    for DecideDuplicatesSvc<T> {
+                        type Response = super::DecideDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecideDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::decide_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecideDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/SearchDuplicates" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::SearchDuplicatesRequest>
+                    for SearchDuplicatesSvc<T> {
+                        type Response = super::SearchDuplicatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SearchDuplicatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::search_duplicates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchDuplicatesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.DuplicateService/CompareCollections" => {
+                    #[allow(non_camel_case_types)]
+                    struct CompareCollectionsSvc<T: DuplicateService>(pub Arc<T>);
+                    impl<
+                        T: DuplicateService,
+                    > tonic::server::UnaryService<super::CompareCollectionsRequest>
+                    for CompareCollectionsSvc<T> {
+                        type Response = super::CompareCollectionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompareCollectionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DuplicateService>::compare_collections(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CompareCollectionsSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DuplicateServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.DuplicateService";
+    impl<T> tonic::server::NamedService for DuplicateServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// An image to store.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NewImage {
@@ -8919,1101 +10014,6 @@ pub mod image_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "omma.v1.ImageService";
     impl<T> tonic::server::NamedService for ImageServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// Images that are copies or other shots of one of them, the representative. An image is in one group at most.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DuplicateGroup {
-    /// The id of the representative.
-    #[prost(string, tag = "1")]
-    pub group_id: ::prost::alloc::string::String,
-    /// 2 to 1000. The representative comes first, then the others by kind and id.
-    #[prost(message, repeated, tag = "2")]
-    pub images: ::prost::alloc::vec::Vec<DuplicateImage>,
-}
-impl ::prost::Name for DuplicateGroup {
-    const NAME: &'static str = "DuplicateGroup";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicateGroup".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicateGroup".into()
-    }
-}
-/// An image of a group.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DuplicateImage {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// How it relates to the representative. Absent for the representative.
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relation: ::core::option::Option<Relation>,
-    /// Whether to keep it: by the decisions, or else as Omma proposes. Other shots, pictures that contain the representative, and
-    /// pages or frames of larger files are kept unless they are hidden.
-    #[prost(bool, tag = "3")]
-    pub keep: bool,
-    /// For an image that is not kept: why the kept one is preferred.
-    #[prost(enumeration = "KeepReason", tag = "4")]
-    #[serde(with = "crate::json::Named::<KeepReason>")]
-    pub reason: i32,
-    #[prost(enumeration = "Decision", tag = "5")]
-    #[serde(with = "crate::json::Named::<Decision>")]
-    pub decision: i32,
-    /// Those of width, height, bytes, format, pages, taken, camera and folder that its file knows.
-    #[prost(btree_map = "string, message", tag = "6")]
-    pub file_attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// Another image of the group, but not the representative, that has the same bytes. The kind of the relation is then IDENTICAL,
-    /// and only its transform concerns the representative.
-    #[prost(string, tag = "7")]
-    pub identical_to: ::prost::alloc::string::String,
-}
-impl ::prost::Name for DuplicateImage {
-    const NAME: &'static str = "DuplicateImage";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicateImage".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicateImage".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FindDuplicatesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// See CreateCollectionRequest.request_id.
-    #[prost(string, tag = "2")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for FindDuplicatesRequest {
-    const NAME: &'static str = "FindDuplicatesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FindDuplicatesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FindDuplicatesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FindDuplicatesResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    #[schemars(required)]
-    pub job: ::core::option::Option<Job>,
-}
-impl ::prost::Name for FindDuplicatesResponse {
-    const NAME: &'static str = "FindDuplicatesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.FindDuplicatesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.FindDuplicatesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListDuplicatesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Only groups with an image of this kind. Unspecified: all but those that only have other shots.
-    #[prost(enumeration = "DuplicateKind", tag = "2")]
-    #[serde(with = "crate::json::Named::<DuplicateKind>")]
-    pub kind: i32,
-    /// Most groups per page: 1 to 200; 0 means 100. A page may have fewer or none, even if more pages follow.
-    #[prost(int32, tag = "3")]
-    pub page_size: i32,
-    /// next_page_token of the previous page. All other fields must be the same.
-    #[prost(string, tag = "4")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListDuplicatesRequest {
-    const NAME: &'static str = "ListDuplicatesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListDuplicatesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListDuplicatesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListDuplicatesResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub groups: ::prost::alloc::vec::Vec<DuplicateGroup>,
-    /// Empty after the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// Only on the first page: the images of all groups by their kinds, without the representatives.
-    #[prost(message, repeated, tag = "3")]
-    pub counts: ::prost::alloc::vec::Vec<DuplicateKindCount>,
-}
-impl ::prost::Name for ListDuplicatesResponse {
-    const NAME: &'static str = "ListDuplicatesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListDuplicatesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListDuplicatesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DuplicateKindCount {
-    #[prost(enumeration = "DuplicateKind", tag = "1")]
-    #[serde(with = "crate::json::Named::<DuplicateKind>")]
-    pub kind: i32,
-    #[prost(uint64, tag = "2")]
-    pub image_count: u64,
-    /// How many of them are hidden.
-    #[prost(uint64, tag = "3")]
-    pub hidden_count: u64,
-}
-impl ::prost::Name for DuplicateKindCount {
-    const NAME: &'static str = "DuplicateKindCount";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicateKindCount".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicateKindCount".into()
-    }
-}
-/// Names 1 to 1000 images in all, each once. IMAGE_NOT_FOUND if one does not exist, and then nothing is stored.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DecideDuplicatesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Keep these rather than what Omma proposes. They must be in groups.
-    #[prost(string, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub keep: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Leave these out of searches; they are still listed and counted. They must be in groups, and another image of each group
-    /// must be left to stand in for them. An image is only hidden while that one can be found.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The images of each list are never in one group again. All but a representative leave their groups at once, and none is hidden.
-    #[prost(message, repeated, tag = "4")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub not_duplicates: ::prost::alloc::vec::Vec<ImageIds>,
-    /// Forget all decisions about these. Those that had left a group come back with the next job.
-    #[prost(string, repeated, tag = "5")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub reset: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See PutImagesRequest.request_id.
-    #[prost(string, tag = "6")]
-    pub request_id: ::prost::alloc::string::String,
-    /// Only forget that these are kept or hidden.
-    #[prost(string, repeated, tag = "7")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub unhide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for DecideDuplicatesRequest {
-    const NAME: &'static str = "DecideDuplicatesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DecideDuplicatesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DecideDuplicatesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImageIds {
-    /// At least 2.
-    #[prost(string, repeated, tag = "1")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for ImageIds {
-    const NAME: &'static str = "ImageIds";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ImageIds".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ImageIds".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DecideDuplicatesResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session_token: ::core::option::Option<SessionToken>,
-}
-impl ::prost::Name for DecideDuplicatesResponse {
-    const NAME: &'static str = "DecideDuplicatesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DecideDuplicatesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DecideDuplicatesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SearchDuplicatesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// An encoded picture. See NewImage.picture.
-    #[prost(bytes = "bytes", tag = "2")]
-    #[serde(with = "crate::json::Base64")]
-    pub picture: ::prost::bytes::Bytes,
-    /// Instead of a picture: a stored image, which is not among the copies.
-    #[prost(string, tag = "3")]
-    pub image_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for SearchDuplicatesRequest {
-    const NAME: &'static str = "SearchDuplicatesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchDuplicatesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchDuplicatesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SearchDuplicatesResponse {
-    /// Up to 16, the closest first. Hidden images are among them.
-    #[prost(message, repeated, tag = "1")]
-    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-}
-impl ::prost::Name for SearchDuplicatesResponse {
-    const NAME: &'static str = "SearchDuplicatesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.SearchDuplicatesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.SearchDuplicatesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CompareCollectionsRequest {
-    /// The collection whose images are looked for, such as a test set.
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// The collection in which they are looked for, such as a training set. It may have other models.
-    #[prost(string, tag = "2")]
-    pub reference: ::prost::alloc::string::String,
-    /// Most images that are looked for: 1 to 64; 0 means 32.
-    #[prost(int32, tag = "3")]
-    pub page_size: i32,
-    /// next_page_token of the previous page.
-    #[prost(string, tag = "4")]
-    pub page_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for CompareCollectionsRequest {
-    const NAME: &'static str = "CompareCollectionsRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CompareCollectionsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CompareCollectionsRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CompareCollectionsResponse {
-    /// Only those images of the page that have copies or other shots, ordered by id.
-    #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<DuplicatesOfImage>,
-    /// Empty after the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// Images that this page has looked for.
-    #[prost(uint32, tag = "3")]
-    pub checked_count: u32,
-    /// How many of them have no thumbnail, so that at most identical ones were found.
-    #[prost(uint32, tag = "4")]
-    pub skipped_count: u32,
-}
-impl ::prost::Name for CompareCollectionsResponse {
-    const NAME: &'static str = "CompareCollectionsResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CompareCollectionsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CompareCollectionsResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DuplicatesOfImage {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// See SearchDuplicatesResponse.duplicates.
-    #[prost(message, repeated, tag = "2")]
-    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-}
-impl ::prost::Name for DuplicatesOfImage {
-    const NAME: &'static str = "DuplicatesOfImage";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DuplicatesOfImage".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DuplicatesOfImage".into()
-    }
-}
-/// Why one image is preferred to another: the first of these that tells them apart.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum KeepReason {
-    Unspecified = 0,
-    /// Somebody has decided so.
-    Decided = 1,
-    NotCropped = 2,
-    /// See Relation.is_edited.
-    NotEdited = 3,
-    MorePixels = 4,
-    /// Its file knows when it was taken.
-    HasDate = 5,
-    LessCompressed = 6,
-    /// They are equally good, and its id is shorter or comes first.
-    FirstId = 7,
-}
-impl KeepReason {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "KEEP_REASON_UNSPECIFIED",
-            Self::Decided => "KEEP_REASON_DECIDED",
-            Self::NotCropped => "KEEP_REASON_NOT_CROPPED",
-            Self::NotEdited => "KEEP_REASON_NOT_EDITED",
-            Self::MorePixels => "KEEP_REASON_MORE_PIXELS",
-            Self::HasDate => "KEEP_REASON_HAS_DATE",
-            Self::LessCompressed => "KEEP_REASON_LESS_COMPRESSED",
-            Self::FirstId => "KEEP_REASON_FIRST_ID",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "KEEP_REASON_UNSPECIFIED" => Some(Self::Unspecified),
-            "KEEP_REASON_DECIDED" => Some(Self::Decided),
-            "KEEP_REASON_NOT_CROPPED" => Some(Self::NotCropped),
-            "KEEP_REASON_NOT_EDITED" => Some(Self::NotEdited),
-            "KEEP_REASON_MORE_PIXELS" => Some(Self::MorePixels),
-            "KEEP_REASON_HAS_DATE" => Some(Self::HasDate),
-            "KEEP_REASON_LESS_COMPRESSED" => Some(Self::LessCompressed),
-            "KEEP_REASON_FIRST_ID" => Some(Self::FirstId),
-            _ => None,
-        }
-    }
-}
-/// What somebody has decided about an image.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum Decision {
-    /// Nothing.
-    Unspecified = 0,
-    Kept = 1,
-    Hidden = 2,
-}
-impl Decision {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "DECISION_UNSPECIFIED",
-            Self::Kept => "DECISION_KEPT",
-            Self::Hidden => "DECISION_HIDDEN",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "DECISION_UNSPECIFIED" => Some(Self::Unspecified),
-            "DECISION_KEPT" => Some(Self::Kept),
-            "DECISION_HIDDEN" => Some(Self::Hidden),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod duplicate_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
-    /// thumbnails, only identical ones are found. Omma deletes nothing.
-    #[derive(Debug, Clone)]
-    pub struct DuplicateServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl DuplicateServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> DuplicateServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> DuplicateServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            DuplicateServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
-        /// at images that are new or changed since the previous job.
-        pub async fn find_duplicates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FindDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/FindDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "FindDuplicates"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the groups that the latest job has found, in the order of their ids.
-        pub async fn list_duplicates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/ListDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "ListDuplicates"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
-        pub async fn decide_duplicates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DecideDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DecideDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/DecideDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "DecideDuplicates"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the stored copies of one picture. Needs no job, and stores nothing.
-        pub async fn search_duplicates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SearchDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchDuplicatesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/SearchDuplicates",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.DuplicateService", "SearchDuplicates"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
-        /// nothing.
-        pub async fn compare_collections(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CompareCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CompareCollectionsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.DuplicateService/CompareCollections",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("omma.v1.DuplicateService", "CompareCollections"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod duplicate_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with DuplicateServiceServer.
-    #[async_trait]
-    pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
-        /// Starts a job that puts the duplicates of a collection into groups, or returns the one that is running. It only looks
-        /// at images that are new or changed since the previous job.
-        async fn find_duplicates(
-            &self,
-            request: tonic::Request<super::FindDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FindDuplicatesResponse>,
-            tonic::Status,
-        >;
-        /// Lists the groups that the latest job has found, in the order of their ids.
-        async fn list_duplicates(
-            &self,
-            request: tonic::Request<super::ListDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListDuplicatesResponse>,
-            tonic::Status,
-        >;
-        /// Stores decisions about images of groups. They last until they are reset, or the image gets another picture.
-        async fn decide_duplicates(
-            &self,
-            request: tonic::Request<super::DecideDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DecideDuplicatesResponse>,
-            tonic::Status,
-        >;
-        /// Returns the stored copies of one picture. Needs no job, and stores nothing.
-        async fn search_duplicates(
-            &self,
-            request: tonic::Request<super::SearchDuplicatesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SearchDuplicatesResponse>,
-            tonic::Status,
-        >;
-        /// Goes through a collection in pages, and lists the images that have copies in another one. Needs no job, and stores
-        /// nothing.
-        async fn compare_collections(
-            &self,
-            request: tonic::Request<super::CompareCollectionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CompareCollectionsResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Finds copies of pictures. The index names candidates, and geometric verification of their thumbnails decides. Of images without
-    /// thumbnails, only identical ones are found. Omma deletes nothing.
-    #[derive(Debug)]
-    pub struct DuplicateServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> DuplicateServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for DuplicateServiceServer<T>
-    where
-        T: DuplicateService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.DuplicateService/FindDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct FindDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::FindDuplicatesRequest>
-                    for FindDuplicatesSvc<T> {
-                        type Response = super::FindDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FindDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::find_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FindDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.DuplicateService/ListDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::ListDuplicatesRequest>
-                    for ListDuplicatesSvc<T> {
-                        type Response = super::ListDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::list_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.DuplicateService/DecideDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct DecideDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::DecideDuplicatesRequest>
-                    for DecideDuplicatesSvc<T> {
-                        type Response = super::DecideDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DecideDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::decide_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DecideDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.DuplicateService/SearchDuplicates" => {
-                    #[allow(non_camel_case_types)]
-                    struct SearchDuplicatesSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::SearchDuplicatesRequest>
-                    for SearchDuplicatesSvc<T> {
-                        type Response = super::SearchDuplicatesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SearchDuplicatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::search_duplicates(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SearchDuplicatesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.DuplicateService/CompareCollections" => {
-                    #[allow(non_camel_case_types)]
-                    struct CompareCollectionsSvc<T: DuplicateService>(pub Arc<T>);
-                    impl<
-                        T: DuplicateService,
-                    > tonic::server::UnaryService<super::CompareCollectionsRequest>
-                    for CompareCollectionsSvc<T> {
-                        type Response = super::CompareCollectionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CompareCollectionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DuplicateService>::compare_collections(
-                                        &inner,
-                                        request,
-                                    )
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CompareCollectionsSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for DuplicateServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.DuplicateService";
-    impl<T> tonic::server::NamedService for DuplicateServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -25,7 +25,7 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     ("omma.internal.v1.PlacementService", NODES, &["ExportEvents", "ImportEvents"]),
     ("omma.internal.v1.MetadataService", NODES, &["Discover", "Join"]),
     ("omma.internal.v1.MetadataService", ALL, &["GetMetadata", "ProposeMetadata"]),
-    ("omma.internal.v1.ShardService", ALL, &["PutImages", "DeleteImages", "DropCollection"]),
+    ("omma.internal.v1.ShardService", ALL, &["PutImages", "RecallPut", "DeleteImages", "DropCollection"]),
     ("omma.internal.v1.ShardService", ALL, &["GetImages", "ListGroup", "CountGroup", "SearchGroup", "MatchPictures"]),
     ("omma.internal.v1.ShardService", ALL, &["EncodePicture", "EncodeText", "GetNodeStatus", "GetDigests"]),
     ("omma.internal.v1.ShardService", ALL, &["BeginGroupBackup", "ReadGroupBackup", "ImportRecords"]),

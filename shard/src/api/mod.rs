@@ -12,6 +12,7 @@ mod metadata;
 mod models;
 mod placement;
 mod read;
+mod recall;
 mod search;
 mod shard_api;
 mod write;
@@ -38,8 +39,8 @@ use omma_proto::internal::v1::{
     LocatePictureRequest, LocatePictureResponse, MatchPicturesRequest, MatchPicturesResponse, PollEventsRequest,
     PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
     PutImagesRequest, PutImagesResponse, ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest,
-    ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, SearchGroupRequest, SearchGroupResponse,
-    StoreModelFileRequest, StoreModelFileResponse,
+    ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, RecallPutRequest, RecallPutResponse,
+    SearchGroupRequest, SearchGroupResponse, StoreModelFileRequest, StoreModelFileResponse,
 };
 use tokio::net::TcpListener;
 use tonic::Request;
@@ -135,7 +136,8 @@ macro_rules! shard_service {
 }
 
 shard_service! {
-    put_images(PutImagesRequest) -> PutImagesResponse = put;
+    put_images(PutImagesRequest) -> PutImagesResponse = put_once;
+    recall_put(RecallPutRequest) -> RecallPutResponse = recall;
     delete_images(DeleteImagesRequest) -> DeleteImagesResponse = delete;
     get_images(GetImagesRequest) -> GetImagesResponse = get;
     search_group(SearchGroupRequest) -> SearchGroupResponse = search;

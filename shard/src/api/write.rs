@@ -2,7 +2,7 @@
 //! the pictures, so that all replicas store the same values.
 
 use omma_common::deadline::Deadline;
-use omma_common::error::{ApiError, Reason};
+use omma_common::error::ApiError;
 use omma_encoder::Flow;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
@@ -14,8 +14,8 @@ use omma_proto::v1::PutResult;
 use omma_proto::v1::new_image::Content;
 
 use super::duplicates::duplicates_of;
-use super::group_commit;
 use super::shard_api::{ApiResult, ShardApi};
+use super::{group_commit, recall};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
@@ -49,16 +49,18 @@ impl ShardApi {
         if encodes {
             group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
         }
-        let records: Vec<PutRecord> = prepared.iter().filter_map(|p| p.as_ref().ok().cloned()).collect();
+        let mut intents = request.intents.into_iter();
+        let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, duplicates)| {
+            let intent = intents.next().unwrap_or_default();
+            Some(PutRecord { intent, duplicates, ..record.as_ref().ok()?.clone() })
+        }));
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
             false => self.propose_put(&shard, &header, &request.request_id, records, deadline).await?,
         };
         let mut effects = outcome.effects.into_iter();
-        let results = ids.into_iter().zip(prepared).zip(duplicates).map(|((id, prepared), duplicates)| match prepared
-            .and_then(|record| effects.next().filter(|effect| *effect != 0).ok_or_else(|| unexpected_image(&record)))
-        {
-            Ok(effect) => PutResult { id, effect, error: None, duplicates },
+        let results = ids.into_iter().zip(prepared).map(|(id, prepared)| match prepared {
+            Ok(record) => recall::result(&record, effects.next().unwrap_or_default(), &outcome.duplicates),
             Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), duplicates: Vec::new() },
         });
         Ok(PutImagesResponse { results: results.collect(), applied_index })
@@ -115,16 +117,5 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         shard.propose("", header.collection_uid, Command::Drop(DropRecords {}), deadline).await?;
         Ok(DropCollectionResponse {})
-    }
-}
-
-/// Why a record had no effect.
-fn unexpected_image(record: &PutRecord) -> ApiError {
-    match record.expected_etag {
-        None => ApiError::new(Reason::ImageNotFound, format!("there is no image {:?} to update", record.id)),
-        Some(_) => ApiError::new(
-            Reason::ImageChanged,
-            "another client has stored, changed or deleted the image: read it again",
-        ),
     }
 }

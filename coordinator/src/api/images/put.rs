@@ -1,6 +1,8 @@
 //! Puts images: one internal call per shard group and part, all at once. Each call is repeated with
 //! the same request id until its outcome is known.
 
+pub(super) mod refused;
+
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -34,11 +36,13 @@ pub(crate) async fn put_images(
     request: Arc<pb::PutImagesRequest>,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     let limits = &context.coordinator.limits;
-    let write = WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::image_count(&request.images, limits)?;
+    let write = WriteId::of_put(&context, &request.collection, &request.request_id, &request.images).await?;
     let mut images = request.images.clone();
-    validate::images(&mut images, &collection, limits)?;
-    let mut put = put(&context, &collection, &images, &write).await?;
+    let mut put = match validate::images(&mut images, &collection, limits) {
+        Ok(()) => put(&context, &collection, &images, &write).await?,
+        Err(refusal) => refused::unless_repeated(&context, &collection, &request.images, &write, refusal).await?,
+    };
     for (i, result) in put.results.iter_mut().enumerate() {
         result.error = result.error.take().map(|error| with_field_path(error, &format!("images[{i}]")));
     }
@@ -64,6 +68,7 @@ pub(crate) async fn put(
             let request = node::PutImagesRequest {
                 header: Some(write.header(collection, chunk.group)),
                 images: chunk.positions.iter().map(|position| images[*position].clone()).collect(),
+                intents: chunk.positions.iter().filter_map(|position| write.intents.get(*position).cloned()).collect(),
                 request_id: part_id(&write.request_id, chunk.part),
                 client: context.client.0,
             };

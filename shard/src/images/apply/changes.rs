@@ -78,11 +78,13 @@ impl<'a> PendingChanges<'a> {
             ControlFlow::Continue(known) => known,
         };
         let is_delete = matches!(operation, Command::Delete(_));
-        let outcome = match retry::remaining(operation, &known) {
+        let remaining = retry::remaining(operation, &known);
+        let duplicates = retry::duplicates(&stored, remaining.as_ref());
+        let outcome = match remaining {
             Some(remaining) => self.execute(uid, index, remaining)?,
             None => ImageOutcome::default(),
         };
-        let mut outcome = retry::merge_outcomes(outcome, &known, is_delete);
+        let mut outcome = ImageOutcome { duplicates, ..retry::merge_outcomes(outcome, &known, is_delete) };
         if is_delete && request_scope != 0 {
             outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
         }

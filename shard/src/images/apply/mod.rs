@@ -7,7 +7,7 @@ mod delete;
 mod events;
 mod fields;
 mod put;
-mod retry;
+pub(super) mod retry;
 mod slots;
 mod writer;
 

@@ -3,17 +3,19 @@
 //! A retry is usually the same command. After slots have moved, the coordinator may split the request in another way. Then
 //! each image is looked up separately.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, StoredOutcome};
+use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
-use super::command::refused;
+use super::command::{decode_outcome, refused};
 
 /// The effect on one image: a put's effect, or whether a delete found it.
-pub(super) type Effect = i32;
+pub(in crate::images) type Effect = i32;
 
 /// Looks up a request among the `stored` outcomes with its id. Returns its outcome if the whole request was executed,
 /// or a refusal if its id belongs to another request. Otherwise returns the known effect on each image; `None`: the
@@ -33,11 +35,7 @@ pub(super) fn look_up(
     if let Some(whole) = stored.iter().find(|outcome| outcome.fingerprint == fingerprint) {
         return ControlFlow::Break(whole.outcome.clone());
     }
-    let known: Vec<_> = stored.iter().filter_map(effects).collect();
-    let effect = |part: &u64| {
-        known.iter().find_map(|(parts, effects)| effects.get(parts.iter().position(|p| p == part)?).copied())
-    };
-    let found: Vec<_> = parts.iter().map(effect).collect();
+    let found = known_effects(stored, parts);
     let all_imported = stored.iter().all(|outcome| outcome.position > 0);
     let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || all_imported || may_be_new(*part);
     let explained = parts.iter().zip(&found).all(|(part, effect)| is_explained(part, effect));
@@ -45,6 +43,27 @@ pub(super) fn look_up(
         true => ControlFlow::Continue(found),
         false => ControlFlow::Break(refused(ImageRefusal::RequestIdReused).encode_to_vec().into()),
     }
+}
+
+/// The effect that the `stored` outcomes have for each of the `parts`.
+pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) -> Vec<Option<Effect>> {
+    let known: Vec<_> = stored.iter().filter_map(effects).collect();
+    let effect = |part: &u64| {
+        known.iter().find_map(|(parts, effects)| effects.get(parts.iter().position(|p| p == part)?).copied())
+    };
+    parts.iter().map(effect).collect()
+}
+
+/// The copies that the `stored` outcomes tell of, and those of the images that are put only `now`.
+pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Command>) -> Vec<DuplicatesOfImage> {
+    let records = if let Some(Command::Put(put)) = now { &put.records[..] } else { &[] };
+    let new =
+        records.iter().filter(|one| !one.duplicates.is_empty()).map(|one| (one.id.clone(), one.duplicates.clone()));
+    let known = stored.iter().flat_map(|one| decode_outcome(&one.outcome).duplicates).map(|of| (of.id, of.duplicates));
+    BTreeMap::from_iter(new.chain(known))
+        .into_iter()
+        .map(|(id, duplicates)| DuplicatesOfImage { id, duplicates })
+        .collect()
 }
 
 /// The parts of a request, and the effect on each.

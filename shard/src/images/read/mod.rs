@@ -3,6 +3,7 @@
 mod batch;
 pub(super) mod count;
 mod events;
+mod first_try;
 mod get;
 pub(super) mod list;
 mod nearest;

@@ -61,7 +61,7 @@ pub(super) async fn write_image(
             // The sender is only ever dropped, so this is always an error.
             let _ = before.await;
         }
-        let write = WriteId::new(context, &destination.name, &message.request_id)?;
+        let write = WriteId::of_put(context, &destination.name, &message.request_id, message.image.as_slice()).await?;
         let image = message.image.as_ref().ok_or_else(|| ApiError::field("image", "must be set"))?;
         let mut collection = destination.collection(context).await?;
         let mut put = loop {
@@ -94,8 +94,10 @@ async fn put_into(
     mut image: pb::NewImage,
     write: &WriteId,
 ) -> Result<pb::PutImagesResponse, ApiError> {
-    validate::image("image", &mut image, collection, &context.coordinator.limits)?;
-    put::put(context, collection, &[image], write).await
+    match validate::image("image", &mut image, collection, &context.coordinator.limits) {
+        Ok(()) => put::put(context, collection, &[image], write).await,
+        Err(refusal) => put::refused::unless_repeated(context, collection, &[image], write, refusal).await,
+    }
 }
 
 /// Handles one message of a stream, for the fuzzer.

@@ -1,0 +1,92 @@
+//! Answers a repeated put from its stored outcome: no picture is encoded again, and no limit refuses what is stored already.
+
+use omma_common::deadline::Deadline;
+use omma_common::error::{ApiError, Reason};
+use omma_common::schema::image::outline;
+use omma_proto::internal::v1::{
+    GroupRequestHeader, PutImagesRequest, PutImagesResponse, PutRecord, RecallPutRequest, RecallPutResponse,
+};
+use omma_proto::v1::{DuplicatesOfImage, PutResult};
+
+use super::shard_api::{ApiResult, ShardApi};
+use crate::group::Barrier;
+use crate::group::state_machine::StateError;
+use crate::images::ImageState;
+use crate::node::blocking;
+
+impl ShardApi {
+    /// Puts the images that no earlier try has written. Applying the command recognises those of a try that is still under way.
+    pub(super) async fn put_once(
+        &self,
+        mut request: PutImagesRequest,
+        deadline: Deadline,
+    ) -> ApiResult<PutImagesResponse> {
+        let (count, RecallPutResponse { results: mut known, applied_index }) =
+            (request.images.len(), self.known(&request).await?);
+        let mut rest = PutImagesResponse::default();
+        if !known.is_empty() {
+            let all = (0..).zip(request.images.into_iter().zip(request.intents));
+            (request.images, request.intents) =
+                all.filter(|(at, _)| !known.contains_key(at)).map(|(_, new)| new).unzip();
+        }
+        if !request.images.is_empty() {
+            rest = self.put(request, deadline).await?;
+        }
+        let mut new = rest.results.into_iter();
+        let results = (0..count as u32).filter_map(|at| known.remove(&at).or_else(|| new.next())).collect();
+        Ok(PutImagesResponse { results, applied_index: applied_index.max(rest.applied_index) })
+    }
+
+    async fn known(&self, request: &PutImagesRequest) -> ApiResult<RecallPutResponse> {
+        if request.intents.len() != request.images.len() {
+            return Ok(RecallPutResponse::default());
+        }
+        let (shard, header) = self.local_replica(request.header.clone())?;
+        shard.replica.check_leader()?;
+        let records =
+            Vec::from_iter(request.images.iter().zip(&request.intents).map(|(image, intent)| outline(image, intent)));
+        let request_id = request.request_id.clone();
+        Ok(blocking(move || recall(&shard.state, &header, &request_id, &records)).await?)
+    }
+
+    pub(super) async fn recall(&self, request: RecallPutRequest, deadline: Deadline) -> ApiResult<RecallPutResponse> {
+        let RecallPutRequest { header, records, request_id, client } = request;
+        let read = self.begin_read(header, Some(Barrier::Linearizable), client, deadline).await?;
+        blocking(move || recall(&read.state, &read.header, &request_id, &records).map_err(|error| read.error(error)))
+            .await
+    }
+}
+
+fn recall(
+    state: &ImageState,
+    header: &GroupRequestHeader,
+    request_id: &str,
+    records: &[PutRecord],
+) -> Result<RecallPutResponse, StateError> {
+    let first = state.first_try(header, request_id, records)?;
+    // The outcomes of moving slots may be here before reads find their images.
+    if !first.effects.is_empty() && !state.may_write(&Vec::from_iter(records.iter().map(|record| record.id.clone()))) {
+        return Err(StateError::SlotsMoved);
+    }
+    let known = (0..).zip(records).zip(first.effects);
+    let results = known.filter_map(|((at, record), effect)| Some((at, result(record, effect?, &first.duplicates))));
+    Ok(RecallPutResponse { results: results.collect(), applied_index: first.index })
+}
+
+/// What the caller is told of a record with this `effect`. `duplicates` are those of the whole outcome.
+pub(super) fn result(record: &PutRecord, effect: i32, duplicates: &[DuplicatesOfImage]) -> PutResult {
+    let (id, error) = (record.id.clone(), (effect == 0).then(|| unexpected_image(record).to_rpc_status()));
+    let own = duplicates.iter().find(|of| of.id == id && error.is_none());
+    PutResult { id, effect, error, duplicates: own.map(|of| of.duplicates.clone()).unwrap_or_default() }
+}
+
+/// Why a record had no effect.
+fn unexpected_image(record: &PutRecord) -> ApiError {
+    match record.expected_etag {
+        None => ApiError::new(Reason::ImageNotFound, format!("there is no image {:?} to update", record.id)),
+        Some(_) => ApiError::new(
+            Reason::ImageChanged,
+            "another client has stored, changed or deleted the image: read it again",
+        ),
+    }
+}
