@@ -116,6 +116,9 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
     let omma = home.client().await?;
     let source = omma.get_collection("photos").await?.fields.remove(0);
     let dimension = source.vector_space.context("no vector space")?.dimension as usize;
+    let projection = Some(Projection { weights: to_bytes(&vec![0.0; 2 * dimension]), ..Default::default() });
+    let zeros = Field { name: "zeros".into(), input: source.name.clone(), projection, ..Default::default() };
+    ensure!(omma.add_field("photos", zeros).await.is_err_and(|refused| refused.message().contains("rows of zeros")));
     // No centre, and the first half of the numbers.
     let numbers = (0..dimension * (1 + dimension / 2)).map(|at| f32::from(at / dimension == at % dimension + 1));
     let projection = Some(Projection { weights: to_bytes(&Vec::from_iter(numbers)), ..Default::default() });

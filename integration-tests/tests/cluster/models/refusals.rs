@@ -58,6 +58,10 @@ async fn unusable_and_hostile_models_are_refused() -> Result<()> {
         let folder = copy_of("dinov2", &[(tower, &graph)])?;
         refused(models::load(&omma, "m", folder.path()).await, Reason::UnusableModel, "it keeps weights in")?;
     }
+    let tiny = br#"{"do_resize": false, "crop_size": 8, "do_normalize": false}"#;
+    let zeros =
+        copy_of("dinov2", &[("model.onnx", &graph), ("weights.bin", &[0; 12]), ("preprocessor_config.json", tiny)])?;
+    refused(models::load(&omma, "m", zeros.path()).await, Reason::UnusableModel, "tell different pictures apart")?;
     // Loading these weights would fail with another message.
     let folder = copy_of("dinov2", &[])?;
     huge_weights(&folder.path().join("model.safetensors"))?;
