@@ -80,6 +80,11 @@ fn obstacle(job: &Job) -> Option<String> {
     }
 }
 
+/// "7 has failed: …", and how to go on.
+pub(crate) fn failure(Job { job_id, last_error, .. }: &Job) -> String {
+    format!("{job_id} has failed: {}. `omma jobs resume {job_id}` starts it again.", printable(last_error))
+}
+
 /// "1,200 of 5,000 images, 35/s, 2 min left"
 fn progress_line(job: &Job) -> String {
     if job.kind() == JobKind::FindDuplicates && job.remaining_count == 0 && job.done_count > 0 {
@@ -107,11 +112,12 @@ pub(crate) fn time_left(job: &Job) -> Option<String> {
     })
 }
 
-/// Says what a job has come to that is no longer running. A cancelled one is an error.
+/// Says what a job has come to that is no longer running. A cancelled or failed one is an error.
 pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> {
     let done = count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
         (JobState::Cancelled, _) => Err(CliError::Failed(format!("job {} was cancelled after {done}", job.job_id))),
+        (JobState::Failed, _) => Err(CliError::Failed(format!("job {}", failure(job)))),
         (_, JobKind::Backfill) => {
             // Only an answer tells which model takes words. There is none if no model does, or if the key may not search.
             let answer = omma.search(&job.collection, query::text("dog", 1), &SearchOptions::default()).await;
@@ -121,8 +127,10 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
         (_, JobKind::FindDuplicates) => Ok(match job.skipped_count {
             0 => format!("Looked at {done}: all that were new or changed."),
             skipped => format!(
-                "Looked at {done}: all that were new or changed. Of {} without a thumbnail, only identical ones are found.",
-                thousands(skipped)
+                "Looked at {done}: all that were new or changed. {} could not be compared, so copies may be missing: \
+                 `omma jobs skipped {}` says why. Without a thumbnail, only identical ones are found.",
+                count(skipped, "image", "images"),
+                job.job_id
             ),
         }),
         _ => Ok(format!("Deleted {done}.")),
@@ -144,6 +152,7 @@ fn filled(job: &Job, collection: &Collection, for_words: Option<String>) -> Stri
     if job.skipped_count > 0 {
         let skipped = count(job.skipped_count, "image has", "images have");
         lines.push(format!("{skipped} no thumbnail. The next `omma index` sends just those pictures again."));
+        lines.push(format!("`omma jobs skipped {}` lists them, also those whose thumbnail is unusable.", job.job_id));
     }
     if field.background && job.state() == JobState::Waiting {
         lines.push(format!("Job {} follows new pictures in the background.", job.job_id));

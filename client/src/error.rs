@@ -110,6 +110,10 @@ impl ClientError {
         Self::bare(Origin::Client, Code::Cancelled, message)
     }
 
+    pub(crate) fn aborted(message: impl Into<String>) -> Self {
+        Self::bare(Origin::Client, Code::Aborted, message)
+    }
+
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         Self::bare(Origin::Client, Code::InvalidArgument, message)
     }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use omma_proto::v1::{
-    CancelJobRequest, GetJobRequest, Job, JobState, ListJobsRequest, PauseJobRequest, ResumeJobRequest,
+    CancelJobRequest, GetJobRequest, Job, JobState, ListJobsRequest, ListSkippedImagesRequest,
+    ListSkippedImagesResponse, PauseJobRequest, ResumeJobRequest,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -26,7 +27,19 @@ impl Omma {
         self.take_job(self.call("GetJob", GetJobRequest { job_id }, send).await?.job)
     }
 
-    /// Waits until a job is done, cancelled, or waiting because it has done all that it can; also while it is paused.
+    /// A page of the images that a job has skipped, ordered by id. `page_token` is empty for the first one. A page may be empty
+    /// although more follow.
+    pub async fn list_skipped_images(
+        &self,
+        job_id: u64,
+        page_token: &str,
+    ) -> Result<ListSkippedImagesResponse, ClientError> {
+        let request = ListSkippedImagesRequest { job_id, page_size: 1000, page_token: page_token.to_owned() };
+        let send = |request| async move { self.jobs().list_skipped_images(request).await };
+        self.call("ListSkippedImages", request, send).await
+    }
+
+    /// Waits until a job is done, cancelled, failed, or waiting because it has done all that it can; also while it is paused.
     /// Calls `progress` a few times a second. Only each look at the job has a deadline: drop the future to stop waiting,
     /// which leaves the job running.
     pub async fn wait_for_job(&self, job_id: u64, mut progress: impl FnMut(&Job)) -> Result<Job, ClientError> {
@@ -48,7 +61,7 @@ impl Omma {
         self.take_job(self.call("PauseJob", request, send).await?.job)
     }
 
-    /// Resumes a job where it was paused.
+    /// Resumes a job where it was paused, or where it has failed.
     pub async fn resume_job(&self, job_id: u64) -> Result<Job, ClientError> {
         let request = ResumeJobRequest { job_id, request_id: new_request_id() };
         let send = |request| async move { self.jobs().resume_job(request).await };

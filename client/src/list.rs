@@ -100,7 +100,8 @@ impl Omma {
     }
 
     /// As [`Omma::start_deletion`], and then [`Omma::wait_for_job`]. Returns the number of deleted images, which may be
-    /// too low if a shard node has failed meanwhile. Fails with the code `Cancelled` if the job is cancelled.
+    /// too low if a shard node has failed meanwhile. Fails with the code `Cancelled` if the job is cancelled, and
+    /// with `Aborted` if it fails.
     pub async fn delete_matching(
         &self,
         collection: &str,
@@ -114,6 +115,10 @@ impl Omma {
         let Job { job_id, done_count, .. } = job;
         match job.state() {
             JobState::Done => Ok(done_count),
+            JobState::Failed => Err(ClientError::aborted(format!(
+                "job {job_id} has failed after {done_count} images: {}",
+                job.last_error
+            ))),
             _ => Err(ClientError::cancelled(format!("job {job_id} was cancelled after {done_count} images"))),
         }
     }

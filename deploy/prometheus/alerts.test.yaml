@@ -343,6 +343,24 @@ tests:
               ALERTS{alertname="OmmaConfigReloadFailed", alertstate="firing", severity="critical", instance="c2", files="key_set"}
             value: 1
 
+  - name: a job that is stuck and then fails, as two nodes report it
+    interval: 1m
+    input_series:
+      - {series: 'omma_job_stalled_seconds{instance="n1", kind="backfill"}', values: 0+60x5 0x10}
+      - {series: 'omma_job_stalled_seconds{instance="n1", kind="find_duplicates"}', values: 30x15}
+      - {series: 'omma_jobs{instance="n1", kind="backfill", state="failed"}', values: 0x5 1x10}
+      - {series: 'omma_jobs{instance="n2", kind="backfill", state="failed"}', values: 0x5 1x10}
+      - {series: 'omma_jobs{instance="n1", kind="find_duplicates", state="paused"}', values: 1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname=~"OmmaJob.*", alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="OmmaJobStuck"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertname=~"OmmaJob.*", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OmmaJobFailed"}', value: 1}
+
   - name: one scrape per minute is enough for rates
     interval: 1m
     input_series:

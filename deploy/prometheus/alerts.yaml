@@ -307,6 +307,30 @@ groups:
           description: Heartbeats are late, which can cause elections.
           runbook: The process has too little CPU; raise its limit or move it. If it has enough, report it with its metrics.
 
+      - alert: OmmaJobFailed
+        expr: max by (cluster, namespace, service, job, kind) (omma_jobs{state="failed"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} jobs of the kind {{ $labels.kind }} have failed"
+          description: They made no progress for too long. Their work stays undone until somebody resumes them.
+          runbook: >-
+            `omma jobs` shows the reason. Remove its cause and run `omma jobs resume`, or give the job up with
+            `omma jobs cancel`.
+
+      - alert: OmmaJobStuck
+        expr: max by (cluster, namespace, service, job, kind) (omma_job_stalled_seconds) > 120
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A job of the kind {{ $labels.kind }} has made no progress for {{ $value | humanizeDuration }}
+          description: It tries again, and fails if this lasts (--job-progress-deadline).
+          runbook: >-
+            `omma jobs` shows its problem. If there is none, the nodes are too busy to finish even one image, or a move
+            of slots is stuck.
+
       - alert: OmmaConfigReloadFailed
         expr: omma_config_reload_failed_since_seconds > 0
         for: 1m

@@ -57,6 +57,10 @@ pub struct ShardArgs {
     #[arg(long, env = "OMMA_RETRY_WINDOW", default_value_t = 600, value_name = "SECONDS",
           value_parser = clap::value_parser!(u64).range(1..=7 * 86_400))]
     pub retry_window: u64,
+    /// A job fails once its steps have failed for this many seconds without any progress. It gets twelve times as long while the
+    /// cluster is only busy, and a twentieth if trying again cannot help.
+    #[arg(long, default_value_t = 300, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=7 * 86_400))]
+    pub job_progress_deadline: u64,
     /// Flush a replica's state, and allow its log to be truncated, after this many log entries.
     #[arg(long, default_value_t = 5_000, value_name = "ENTRIES")]
     pub snapshot_every: u64,

@@ -1,12 +1,13 @@
 //! `omma jobs`: shows and controls the cluster's long work.
 
 use clap::{Args, Subcommand};
+use omma_client::Omma;
 use omma_client::proto::{Job, JobKind, JobState};
 use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::job_progress::{follow, outcome, rate, time_left};
+use crate::job_progress::{failure, follow, outcome, rate, time_left};
 use crate::json;
 use crate::table::Table;
 use crate::text::thousands;
@@ -24,11 +25,13 @@ pub(crate) struct JobsArgs {
 enum JobCommand {
     /// Show a job's progress until it is done, or has done all that it can for now
     ///
-    /// Ctrl-C leaves the job running. The command fails if the job is cancelled.
+    /// Ctrl-C leaves the job running. The command fails if the job fails or is cancelled.
     Wait(JobId),
+    /// List the images that a job has skipped, each with the reason
+    Skipped(JobId),
     /// Pause a job, within a few seconds
     Pause(JobId),
-    /// Resume a job where it was paused
+    /// Resume a job where it was paused, or where it has failed
     Resume(JobId),
     /// End a job for good; what it has done stays done
     Cancel(JobId),
@@ -54,6 +57,7 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
             let text = outcome(&omma, &job).await?;
             return context.output.result(|| json!(job), || text);
         }
+        Some(JobCommand::Skipped(JobId { job })) => return list_skipped(context, &omma, job).await,
         Some(JobCommand::Pause(JobId { job })) => omma.pause_job(job).await?,
         Some(JobCommand::Resume(JobId { job })) => omma.resume_job(job).await?,
         Some(JobCommand::Cancel(JobId { job })) => omma.cancel_job(job).await?,
@@ -61,9 +65,27 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
     context.output.result(|| json!(job), || table(std::slice::from_ref(&job)))
 }
 
+async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(), CliError> {
+    let mut page = omma.list_skipped_images(job_id, "").await?;
+    let mut images = page.images;
+    while !page.next_page_token.is_empty() {
+        page = omma.list_skipped_images(job_id, &page.next_page_token).await?;
+        images.extend(page.images);
+    }
+    let for_people = || {
+        let mut table = Table::new(&["id", "reason"]);
+        for image in &images {
+            table.row([image.id.clone(), json::name(image.reason()).replace('_', " ")]);
+        }
+        if images.is_empty() { format!("Job {job_id} has no skipped images.") } else { table.render() }
+    };
+    context.output.result(|| json!({ "images": images }), for_people)
+}
+
 /// A row for each job, and below them what keeps jobs from getting on.
 fn table(jobs: &[Job]) -> String {
-    let mut table = Table::new(&[">job", "collection", "work", "state", ">done", ">to do", ">rate", ">time left"]);
+    let mut table =
+        Table::new(&[">job", "collection", "work", "state", ">done", ">to do", ">skipped", ">rate", ">time left"]);
     let mut notes = String::new();
     for job in jobs {
         let Job { job_id, collection, field, last_error: problem, .. } = job;
@@ -79,6 +101,7 @@ fn table(jobs: &[Job]) -> String {
             json::name(job.state()),
             thousands(job.done_count),
             if has_ended { String::new() } else { thousands(job.remaining_count) },
+            if job.skipped_count == 0 { String::new() } else { thousands(job.skipped_count) },
             rate(job).unwrap_or_default(),
             time_left(job).unwrap_or_default(),
         ]);
@@ -87,7 +110,9 @@ fn table(jobs: &[Job]) -> String {
             notes +=
                 &format!("\nJob {job_id} needs pictures that have no thumbnail ({skipped}): run `omma index` again.");
         }
-        if !has_ended && !problem.is_empty() {
+        if job.state() == JobState::Failed {
+            notes += &format!("\nJob {}", failure(job));
+        } else if !has_ended && !problem.is_empty() {
             notes += &format!("\nJob {job_id} has a problem, and tries again: {problem}");
         }
     }

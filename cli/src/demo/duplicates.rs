@@ -8,6 +8,7 @@ use super::searching::{prepare, spread};
 use super::transforms::TRANSFORMS;
 use crate::commands::duplicates::{groups_of, table_of};
 use crate::exit::CliError;
+use crate::job_progress::outcome;
 use crate::output::Output;
 
 /// Most groups that are printed.
@@ -27,7 +28,8 @@ pub(super) async fn find(
         omma.put_images(collection, vec![image_from_picture(&id, copy)]).await?;
         pairs.push([id, stored[at].id.clone()]);
     }
-    omma.wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {}).await?;
+    let job = omma.wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {}).await?;
+    outcome(omma, &job).await?;
     let groups = groups_of(omma, collection, DuplicateKind::Unspecified).await?;
     let has = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
     let found = pairs.iter().filter(|pair| groups.iter().any(|group| pair.iter().all(|id| has(group, id)))).count();

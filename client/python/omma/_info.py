@@ -157,20 +157,20 @@ class Job:
     field: str
     """The field that the job is for; empty for other kinds than `backfill`."""
     state: str
-    """`running`, `paused`, `waiting`, `done` or `cancelled`. A waiting job has done all that it can for now, and goes on by
-    itself: it waits for the pictures of skipped images, or follows the writes for a model in the background."""
+    """`running`, `paused`, `waiting`, `failed`, `done` or `cancelled`. A waiting job has done all that it can for now, and
+    goes on by itself: it waits for the pictures of skipped images, or follows the writes for a model in the background."""
     done: int
     """Images that the job has dealt with. May be too low if a node has failed meanwhile."""
     remaining: int
     """Approximate number of images that it has yet to deal with."""
     skipped: int
-    """Images without a usable thumbnail. `ingest` or `put` their pictures again."""
+    """Images that it cannot deal with, mostly for lack of a thumbnail. `Jobs.skipped` lists them."""
     rate: float
     """Recent images per second; 0 unless the job is running."""
     time_left: timedelta | None
     """None if there is no estimate."""
     last_error: str
-    """Why the latest step failed, if it did. The job tries again."""
+    """Why the job has failed. While it runs: why its latest steps failed, if they did; it tries again."""
     created: datetime
     ended: datetime | None
 

@@ -200,6 +200,7 @@ class PreconditionError(OmmaError):
     - `FIELD_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
     - `JOB_ENDED`: the job is done or cancelled.
+    - `JOB_FAILED`: the job that was waited for has made no progress for too long. `Jobs.resume` starts it again.
     """
 
 
@@ -223,6 +224,7 @@ class UnavailableError(OmmaError):
     - `COLLECTION_DELETING`: an old collection with this name is still being deleted.
     - `SCHEMA_CHANGED`: the collection got another field during the write.
     - `MODEL_NOT_READY`: no node has loaded the model yet.
+    - `WORKER_KILLED`: the process that worked on a picture was killed, as when memory is short.
     - `OUTCOME_UNKNOWN`: the write may have taken effect.
     """
 

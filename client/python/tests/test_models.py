@@ -63,6 +63,7 @@ def test_ingest_sends_the_pictures_that_a_new_model_needs(db: omma.Client, tmp_p
     with pytest.warns(UserWarning, match="has not seen 3 images without thumbnails"):
         job = photos.add_model(COMPACT)
     assert (job.state, job.skipped, photos.get("0.jpg").needs_picture) == ("waiting", 3, True)
+    assert list(db.jobs.skipped(job)) == [(f"{number}.jpg", "no_thumbnail") for number in range(3)]
     assert photos.search(draw(0), fields=COMPACT).missing_counts == {COMPACT: 3}
     assert db.jobs.pause(job).state == "paused"
     with pytest.raises(errors.DeadlineError, match=rf"paused.*db\.jobs\.wait\({job.id}\)"):

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use omma_proto::attributes::{boolean, integer, string, strings};
 use omma_proto::internal::v1::{DuplicateChange, DuplicateState, Matches};
-use omma_proto::v1::{Decision, DuplicateKind};
+use omma_proto::v1::{Decision, DuplicateKind, SkipReason};
 use prost::Message;
 
 use crate::file_attributes::Attributes;
@@ -26,6 +26,8 @@ pub const STAND_IN: &str = "omma.duplicates.stand_in";
 pub const PICTURE: &str = "omma.duplicates.picture";
 /// A job has found copies of the image.
 pub const MATCHED: &str = "omma.duplicates.matched";
+/// The number of the [`SkipReason`] for which the next job looks at the image again.
+pub const SKIPPED: &str = "omma.duplicates.skipped";
 
 /// Whether an attribute says what the last job has found. That may be of images that are gone.
 pub fn is_finding(attribute: &str) -> bool {
@@ -68,7 +70,10 @@ pub fn read_matches(values: &Values) -> Matches {
 
 /// The inverse of [`read_matches`].
 pub fn matches_value(matches: &Matches) -> Bytes {
-    values::of_attributes([(MATCHED.to_owned(), boolean(true))].into(), matches.encode_to_vec().into())
+    let matched = (!matches.matches.is_empty()).then(|| (MATCHED.to_owned(), boolean(true)));
+    let is_skipped = matches.skip_reason() != SkipReason::Unspecified;
+    let skipped = is_skipped.then(|| (SKIPPED.to_owned(), integer(i64::from(matches.skip_reason))));
+    values::of_attributes(matched.into_iter().chain(skipped).collect(), matches.encode_to_vec().into())
 }
 
 /// The state after a change.

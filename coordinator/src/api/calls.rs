@@ -122,6 +122,7 @@ fn of_fields_and_jobs(t: &mut Table) {
     t.change(Write, jobs::pause, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/pause");
     t.change(Write, jobs::resume, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/resume");
     t.change(Write, jobs::cancel, |_| Deferred).or(Admin).plain(POST, "/v1/jobs/{job_id}/cancel");
+    t.call(Read, jobs::list_skipped, |_| Deferred).plain(GET, "/v1/jobs/{job_id}/skipped");
 }
 
 fn of_duplicates(t: &mut Table) {

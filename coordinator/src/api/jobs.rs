@@ -2,19 +2,26 @@
 
 use std::time::{Duration, SystemTime};
 
+use omma_common::duplicates::state::read_matches;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
+use omma_common::schema::built_in::MATCHES;
 use omma_common::session::Session;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::metadata_command::Command;
-use omma_proto::internal::v1::{JobEntry, JobPart, MetadataRefusal, RequestIdentity, SetJobState};
-use omma_proto::v1::{self as pb, JobKind, JobState};
+use omma_proto::internal::v1::{
+    GroupImage, JobEntry, JobPart, ListGroupRequest, MetadataRefusal, RequestIdentity, SetJobState, SkippedBy,
+};
+use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
 use super::call::propose::propose;
 use super::call::refusals::other_refusal;
 use crate::access::{Role, Scope};
 use crate::api::call::request_id::identity;
 use crate::context::Context;
+use crate::reads::{self, pages};
+use crate::router::GroupReader;
+use crate::scatter::freshness::Freshness;
 use crate::validate;
 
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
@@ -35,6 +42,37 @@ pub(super) async fn get(context: Context, request: pb::GetJobRequest) -> Result<
     Ok(pb::GetJobResponse { job: Some(read(&context, request.job_id).await?) })
 }
 
+pub(super) async fn list_skipped(
+    context: Context,
+    request: pb::ListSkippedImagesRequest,
+) -> Result<pb::ListSkippedImagesResponse, ApiError> {
+    let (count, after) = (pages::size(request.page_size)? as u32, pages::read_token(&request.page_token)?.into());
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let job = find(&context, &map.jobs, request.job_id)?;
+    let field_id = match job.work {
+        Some(Work::Backfill(field)) => field,
+        Some(Work::FindDuplicates(_)) => MATCHES,
+        Some(Work::DeleteMatching(_)) | None => return Ok(pb::ListSkippedImagesResponse::default()),
+    };
+    let collection = context.collection(Scope::Pinned(&job.collection, job.collection_uid)).await?;
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+    let cursors = job.parts.iter().map(|part| (part.group_id, part.cursor)).collect();
+    let skipped_by = Some(SkippedBy { field_id, cursors });
+    let wanted = ListGroupRequest { skipped_by, count, after, field_ids: vec![MATCHES], ..Default::default() };
+    let (images, next) = reads::list::read(reader, &wanted).await?;
+    let skipped = |GroupImage { id, values, needs_picture, .. }| {
+        let reason = match (field_id, read_matches(&values).skip_reason()) {
+            (MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
+            (MATCHES, marked) => marked,
+            _ if needs_picture => SkipReason::NoThumbnail,
+            _ => SkipReason::Unusable,
+        };
+        pb::SkippedImage { id, reason: reason.into() }
+    };
+    let next_page_token = next.map(|next| pages::write_token(&next)).unwrap_or_default();
+    Ok(pb::ListSkippedImagesResponse { images: images.into_iter().map(skipped).collect(), next_page_token })
+}
+
 pub(super) async fn pause(context: Context, request: pb::PauseJobRequest) -> Result<pb::PauseJobResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
     Ok(pb::PauseJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Paused).await?) })
@@ -50,11 +88,15 @@ pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> R
     Ok(pb::CancelJobResponse { job: Some(set_state(&context, &identity, request.job_id, JobState::Cancelled).await?) })
 }
 
-/// The job as it is now. For the caller, those of other collections do not exist.
+/// The job as it is now.
 pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let job = map.jobs.iter().find(|job| job.id == id && context.caller.may_see(&job.collection));
-    job.map(|job| shown(job, map.epoch)).ok_or_else(|| not_found(id))
+    Ok(shown(find(context, &map.jobs, id)?, map.epoch))
+}
+
+/// For the caller, the jobs of other collections do not exist.
+fn find<'a>(context: &Context, jobs: &'a [JobEntry], id: u64) -> Result<&'a JobEntry, ApiError> {
+    jobs.iter().find(|job| job.id == id && context.caller.may_see(&job.collection)).ok_or_else(|| not_found(id))
 }
 
 fn not_found(id: u64) -> ApiError {
@@ -120,6 +162,7 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
         end_time: job.end_time,
         last_error: problem
             .map(|part| format!("shard group {}: {}", part.group_id, part.last_error))
+            .or_else(|| (job.state() == JobState::Failed).then(|| job.failure.clone()))
             .unwrap_or_default(),
         session_token: Some(session.to_token()),
     }

@@ -100,7 +100,7 @@ pub(crate) async fn scan(
 }
 
 /// A page, and the sort key after which the next one begins.
-async fn read(
+pub(crate) async fn read(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
 ) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
@@ -123,16 +123,15 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     let ends = pages.iter().filter(|page| page.more).filter_map(|page| page.images.last());
     let end = ends.map(|image| image.sort_key.clone()).min();
     let mut all: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
-    all.sort_unstable_by(|a, b| a.sort_key.cmp(&b.sort_key));
+    all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
     let (mut images, mut last, mut bytes) = (Vec::new(), Bytes::new(), 0);
     for listed in all {
         if images.len() == count || bytes > PAGE_BYTES || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
             return (images, Some(last));
         }
-        let image = listed.image.unwrap_or_default();
-        bytes += image.encoded_len();
+        bytes += listed.image.as_ref().map_or(0, Message::encoded_len);
         last = listed.sort_key;
-        images.push(image);
+        images.extend(listed.image);
     }
     (images, end.map(|_| last))
 }

@@ -129,7 +129,9 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
         match rpc.as_str() {
             "ListCollections" | "ListAliases" => assert_eq!(elsewhere, None, "shows only what the caller may see"),
             "ListModels" => assert_eq!(elsewhere, None, "all collections may use them"),
-            job if job.ends_with("Job") => assert_eq!(elsewhere, Some(Reason::JobNotFound), "{rpc}"),
+            job if job.ends_with("Job") || job == "ListSkippedImages" => {
+                assert_eq!(elsewhere, Some(Reason::JobNotFound), "{rpc}")
+            }
             _ => assert_eq!(elsewhere, Some(Reason::PermissionDenied), "{rpc}"),
         }
         let mut allowed = 0;

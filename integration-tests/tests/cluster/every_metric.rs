@@ -16,8 +16,12 @@ use omma_integration_tests::metric_names::{documented, whole};
 use omma_integration_tests::pictures::{draw, png};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
+use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::query::Target;
-use omma_proto::v1::{Consistency, Query, SearchRequest};
+use omma_proto::v1::{
+    Consistency, CreateCollectionRequest, Field, FindDuplicatesRequest, ListJobsRequest, PauseJobRequest, Query,
+    ResumeJobRequest, SearchRequest,
+};
 use omma_shard::store::Store;
 use rand::rngs::StdRng;
 use tokio::task::JoinHandle;
@@ -132,6 +136,24 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
     watcher.until_seen("many deleted", &["omma_index_rebuilds_total"], async || Ok(())).await
 }
 
+/// Lets a job for duplicates wait in vain for a field whose own job is paused.
+async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
+    let fields = vec![Field { model: "efficientnet-lite0".into(), background: true, ..Field::default() }];
+    let create = CreateCollectionRequest { collection: "late".into(), fields, ..Default::default() };
+    client.collections().create_collection(create).await?;
+    let jobs = client.jobs().list_jobs(ListJobsRequest { collection: "late".into() }).await?.into_inner().jobs;
+    let job_id = jobs.first().context("no job")?.job_id;
+    client.jobs().pause_job(PauseJobRequest { job_id, ..Default::default() }).await?;
+    let images = vec![picture_image("p", png(&draw(3, 200, 200))?), vector_image("v", unit_vector(rng, 1280))];
+    client.store("late", images, PATIENCE).await?;
+    let find = FindDuplicatesRequest { collection: "late".into(), ..Default::default() };
+    DuplicateServiceClient::new(client.link()).find_duplicates(find).await?;
+    let names = ["omma_jobs", "omma_job_remaining_images", "omma_job_skipped_images", "omma_job_stalled_seconds"];
+    watcher.until_seen("a job that is stuck", &names, async || Ok(())).await?;
+    client.jobs().resume_job(ResumeJobRequest { job_id, ..Default::default() }).await?;
+    Ok(())
+}
+
 async fn at_once(client: &Client, picture: &Bytes, vector: &[f32]) -> Result<()> {
     let pictures = (0..16).map(|_| client.search("pictures", Target::Picture(picture.clone()), 5));
     let vectors = (0..16).map(|_| client.search("vectors", by_vector(vector), 5));
@@ -204,6 +226,7 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     let (client, mut rng) = (cluster.client()?, generator(seed("every_metric"), 0));
     let watcher = Watcher::over(&cluster);
     generate_events(&client, &watcher, &mut rng).await?;
+    stall_a_job(&client, &watcher, &mut rng).await?;
     cluster.wait_converged(PATIENCE).await?;
     lose_a_leader(&cluster, &client, &watcher, &mut rng).await?;
 

@@ -28,6 +28,7 @@ mod group_counts;
 mod home;
 mod hostile;
 mod https;
+mod jobs;
 mod learning;
 mod lists;
 mod model_commands;

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use crate::error::{late, no_thread, overloaded};
 use crate::os;
 use crate::pipeline::fair_queue::{FairQueue, Flow};
-use child::{Compare, Look, Request};
+use child::{Compare, Look, Reply, Request};
 
 /// Most calls that wait. A client that has none among them is still admitted.
 const MAX_WAITING: usize = 256;
@@ -41,7 +41,14 @@ pub struct Comparison {
     pub agreement: f32,
 }
 
-type Answer = Result<Vec<Option<Comparison>>, ApiError>;
+/// Nothing is known about a pair: a thumbnail cannot be read, or the child has crashed or taken too long with some pair of the call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct NotCompared;
+
+/// What was found out about a pair. `Ok(None)`: the pictures are unrelated.
+pub type Compared = Result<Option<Comparison>, NotCompared>;
+
+type Answer = Result<Vec<Compared>, ApiError>;
 
 struct Call {
     thumbnail: Bytes,
@@ -69,10 +76,10 @@ impl Comparer {
         Ok(comparer)
     }
 
-    /// Compares `thumbnail` with each candidate. `None`: they are unrelated, or one cannot be read.
+    /// Compares `thumbnail` with each candidate.
     ///
     /// # Errors
-    /// If too many calls wait, or `deadline` passes.
+    /// If too many calls wait, `deadline` passes, or the child is killed. Another try may succeed.
     pub async fn compare(
         &self,
         thumbnail: Bytes,
@@ -96,7 +103,7 @@ impl Comparer {
     ) -> Result<Vec<Option<BoundingBox>>, ApiError> {
         let candidates = thumbnails.into_iter().map(|thumbnail| Candidate { thumbnail, is_first: false }).collect();
         let found = self.call(part, candidates, Look::Locate, client, deadline).await?;
-        Ok(found.into_iter().map(|found| found?.relation.r#box).collect())
+        Ok(found.into_iter().map(|found| found.ok()??.relation.r#box).collect())
     }
 
     async fn call(
@@ -155,13 +162,16 @@ fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {
         Err(failure @ Failure::NotStarted(_)) => {
             return Err(ApiError::new(Reason::Internal, format!("a process for comparing pictures {failure}")));
         }
-        // A hostile thumbnail must not stop a job for good.
         Err(failure) => {
             if let Some(LogPermit { skipped }) = FAILURES.try_acquire() {
-                tracing::warn!(skipped, "a process that compares pictures {failure}; they count as unrelated");
+                tracing::warn!(skipped, "a process that compares pictures {failure}");
             }
+            if matches!(failure, Failure::Killed(_)) {
+                return Err(ApiError::new(Reason::WorkerKilled, format!("a process for comparing pictures {failure}")));
+            }
+            // A hostile thumbnail must not stop a job for good.
             Vec::new().into_iter()
         }
     };
-    Ok(call.candidates.iter().map(|_| replies.next()??.checked()).collect())
+    Ok(call.candidates.iter().map(|_| Ok(replies.next().ok_or(NotCompared)??.and_then(Reply::checked))).collect())
 }

@@ -41,7 +41,7 @@ mod pipeline;
 mod text;
 mod transformer;
 
-pub use comparer::{Candidate, Comparer, Comparison};
+pub use comparer::{Candidate, Compared, Comparer, Comparison, NotCompared};
 pub use image::RgbImage;
 pub use inference::device::Device;
 pub use loaded::{EncoderInfo, LoadedModel};

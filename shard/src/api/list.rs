@@ -79,7 +79,14 @@ impl GroupRead {
             fields: &request.field_ids,
             slots: Some(&slots),
         };
-        let page = self.state.list(self.header.collection_uid, &options).map_err(|e| self.error(e))?;
+        let page = match &request.skipped_by {
+            Some(job) => {
+                let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
+                self.state.list_skipped(self.header.collection_uid, job.field_id, cursor, &options)
+            }
+            None => self.state.list(self.header.collection_uid, &options),
+        };
+        let page = page.map_err(|e| self.error(e))?;
         let mut budget = ResponseBudget::new(&self.node, request.client);
         page.images.iter().try_for_each(|image| budget.take(image))?;
         Ok(budget.attach_to(page))

@@ -93,13 +93,13 @@ impl Step<'_> {
         field: FieldView<'_>,
         documents: Vec<Document>,
     ) -> Result<u64, ApiError> {
-        let (node, turn) = (self.node, self.turns.backfills.acquire().await);
+        let node = self.node;
         // All end by the same deadline, so that the step does.
         let deadline = Deadline::after(TIMEOUT);
         let calls: Vec<_> =
             documents.into_iter().map(|document| compute(node, header.into(), field, document, deadline)).collect();
         let computed: Vec<_> = futures::stream::iter(calls).buffer_unordered(self.in_flight()).collect().await;
-        drop(turn);
+        self.turn = None;
         let (mut values, mut unusable, mut failure) = (Vec::new(), 0, None);
         for result in computed {
             match result {
@@ -131,5 +131,5 @@ async fn compute(
         computed.insert(own.id, value);
     }
     let value = computed.remove(&field.id).unwrap_or_default();
-    Ok(ComputedValue { doc: document.doc, value, input_version, dependents: computed })
+    Ok(ComputedValue { doc: document.doc, value, input_version, dependents: computed, replaces: false })
 }

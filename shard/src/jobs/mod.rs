@@ -1,11 +1,17 @@
 //! Does the work of jobs. The leader of each shard group takes steps in the group's slots, and reports each one to the metadata
 //! group (`metadata/jobs.rs`). A step can be repeated without harm, so any later leader goes on from the latest report.
+//!
+//! Work on an image has three outcomes. *Done*: the cursor passes it. *Not yet*: the step fails, the cursor stays, and `stall` decides
+//! how long the job tries. *Impossible*: it is counted as skipped, and can be listed (`images/read/skipped.rs`).
 
 mod backfill;
 mod delete;
 mod duplicates;
+mod leaderless;
 mod progress;
 mod report;
+mod stall;
+mod turns;
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -14,37 +20,31 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::fair::Permits;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::stored;
 use omma_common::slot::SlotSet;
+use omma_common::tenant;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, SetFields};
-use omma_proto::v1::PutEffect;
-use tokio::sync::Semaphore;
+use omma_proto::v1::{JobState, PutEffect};
+use tonic::Code;
 
+use self::duplicates::Grouping;
 use self::report::Reporter;
+use self::stall::{Setback, Stall};
+use self::turns::Turns;
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
-use crate::node::{LocalReplica, Node};
+use crate::metadata::jobs::GROUPING;
+use crate::node::{LocalReplica, Node, blocking};
 
 /// How long a step should take. Reports, pauses and cancellations are as far apart.
 const STEP_TIME: Duration = Duration::from_secs(2);
 /// How often a node looks for groups that it has begun to lead, and a waiting job for new documents.
 const TICK: Duration = Duration::from_millis(250);
-/// Wait after a step that failed.
-const RETRY_WAIT: Duration = Duration::from_millis(500);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Limits the steps that one node takes at once.
-struct Turns {
-    /// Two: the second one keeps the encoders busy while the first one stores.
-    backfills: Semaphore,
-    /// One: its searches have the priority of requests.
-    matches: Semaphore,
-    /// One: it holds all matches of a collection.
-    groupings: Semaphore,
-}
 
 /// What a step works on.
 struct Step<'a> {
@@ -58,11 +58,23 @@ struct Step<'a> {
     part: &'a mut JobPart,
     /// Images that the step has dealt with, even if it fails.
     done_count: u64,
+    /// It has got on in a way that no image counts for.
+    has_advanced: bool,
+    /// The collection's.
+    tenant: u64,
+    /// The step may give it back before it ends.
+    turn: Option<Permits>,
+    /// What the last stage of finding duplicates keeps between its steps.
+    grouping: &'a mut Option<Grouping>,
 }
 
 /// Runs as long as the node.
 pub(crate) async fn drive(node: &Node) {
-    let turns = Turns { backfills: Semaphore::new(2), matches: Semaphore::new(1), groupings: Semaphore::new(1) };
+    tokio::join!(start_workers(node), leaderless::watch(node));
+}
+
+async fn start_workers(node: &Node) {
+    let turns = Turns::new();
     let mut changes = node.metadata.watch();
     let (mut workers, mut running) = (FuturesUnordered::new(), HashSet::new());
     loop {
@@ -90,48 +102,98 @@ pub(crate) async fn drive(node: &Node) {
 
 /// Takes steps for as long as this node leads the group, and the job has work in it.
 async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
-    let mut reporter = Reporter::new(node, id);
-    let mut part = JobPart::default();
-    loop {
-        let metadata = node.metadata.current();
-        let job = metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group));
+    let (mut reporter, deadline) =
+        (Reporter::new(node, id), Duration::from_secs(node.config.flags.job_progress_deadline));
+    let (mut part, mut stall, mut attempt, mut grouping) = (JobPart::default(), Stall::default(), None, None);
+    while let Some((job, tenant)) = job_with_work(node, id, group) {
+        let asked = Instant::now();
+        let turn = turns.take(&job, tenant).await;
+        // It may have been paused meanwhile.
         let shard = node.local_replica(group).filter(|shard| shard.replica.status().role == Role::Leader);
-        let (Some(job), Some(shard)) = (job, shard) else { return reporter.finish(&mut part).await };
-        let slots = progress::slots_of(&metadata, group);
+        let (Some((job, _)), Some(shard)) = (job_with_work(node, id, group), shard) else { break };
+        let slots = progress::slots_of(&node.metadata.current(), group).to_vec();
         if part.slots != slots {
-            part = progress::resume(job, group, slots);
+            part = progress::resume(&job, group, &slots);
         }
-        let (begun, slots) = (Instant::now(), slot_set(slots));
-        let mut step =
-            Step { node, turns, shard: &shard, uid: job.collection_uid, slots, part: &mut part, done_count: 0 };
-        let (result, done_count) = (step.take(job).await, step.done_count);
-        drop(shard);
-        let took = begun.elapsed();
-        progress::note_step(&mut part, done_count, took, result.as_ref().err());
-        reporter.note_step(job, &mut part, done_count).await;
-        let has_next_stage = matches!(job.work, Some(Work::FindDuplicates(_)));
-        let wait = match result {
-            Err(_) => RETRY_WAIT,
-            // Looking for work may be dear while slots move.
-            Ok(()) if part.finished && done_count == 0 && !has_next_stage => (took * 10).clamp(TICK, 10 * STEP_TIME),
-            Ok(()) if part.finished => TICK,
-            Ok(()) => Duration::ZERO,
+        if attempt.replace(job.attempt).is_some_and(|before| before != job.attempt) {
+            stall.end(&mut part);
+        }
+        let (begun, uid, slots) = (Instant::now(), job.collection_uid, slot_set(&slots));
+        let mut step = Step {
+            node,
+            turns,
+            shard: &shard,
+            uid,
+            slots,
+            part: &mut part,
+            done_count: 0,
+            has_advanced: false,
+            tenant,
+            turn,
+            grouping: &mut grouping,
         };
-        tokio::time::sleep(wait).await;
+        let (result, done_count) = (step.take(&job).await, step.done_count);
+        let (has_advanced, took) = (step.has_advanced || done_count > 0, begun.elapsed());
+        drop(step);
+        drop(shard);
+        progress::note_step(&mut part, done_count, asked.elapsed());
+        // An outage does not fail a job that has nothing to do.
+        let is_idle = job.state() == JobState::Waiting && part.finished;
+        let counts =
+            |Setback(_, error): &Setback| !(has_advanced || is_idle && error.reason.code() == Code::Unavailable);
+        let next = match result.err().filter(counts) {
+            Some(setback) => stall.note(&mut part, &setback, took, deadline),
+            None => {
+                stall.end(&mut part);
+                Ok(pause(&job, &part, has_advanced, took))
+            }
+        };
+        reporter.note_step(&job, &mut part, done_count).await;
+        if let Err(failure) = &next {
+            report::fail(node, &job, failure.clone()).await;
+        }
+        tokio::time::sleep(next.unwrap_or(TICK)).await;
+    }
+    reporter.finish(&mut part).await;
+    // Freeing millions of entries would hold up the runtime.
+    blocking(move || drop(grouping)).await;
+}
+
+/// A job and its tenant, if it has work in the group.
+fn job_with_work(node: &Node, id: u64, group: GroupId) -> Option<(JobEntry, u64)> {
+    let metadata = node.metadata.current();
+    let job = metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group))?;
+    let mut entries = metadata.collections.iter();
+    let entry = entries.find(|entry| entry.collection.as_ref().is_some_and(|own| own.uid == job.collection_uid));
+    Some((job.clone(), tenant::id(entry.map_or("", tenant::of))))
+}
+
+/// The wait after a step that has not failed, and `took` so long.
+fn pause(job: &JobEntry, part: &JobPart, has_advanced: bool, took: Duration) -> Duration {
+    match job.work {
+        Some(Work::FindDuplicates(_)) if has_advanced && (!part.finished || job.work == GROUPING) => Duration::ZERO,
+        // It waits for its next stage, or for another job.
+        Some(Work::FindDuplicates(_)) if part.finished => TICK,
+        Some(Work::FindDuplicates(_)) => (took * 10).clamp(TICK, STEP_TIME),
+        _ if !part.finished => Duration::ZERO,
+        _ if has_advanced => TICK,
+        // Looking for work may be dear while slots move.
+        _ => (took * 10).clamp(TICK, 10 * STEP_TIME),
     }
 }
 
 impl Step<'_> {
-    async fn take(&mut self, job: &JobEntry) -> Result<(), ApiError> {
+    async fn take(&mut self, job: &JobEntry) -> Result<(), Setback> {
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
                 // This node's metadata may not show yet that the job is cancelled.
                 report::confirm(self.node, job.id).await?;
-                self.delete(filter).await
+                Ok(self.delete(filter).await?)
             }
-            Some(Work::Backfill(field)) => self.backfill(*field).await,
-            Some(Work::FindDuplicates(stage)) => self.find_duplicates(job.id, *stage).await,
-            None => Err(ApiError::new(Reason::Internal, "this version does not know the kind of the job")),
+            Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
+            Some(Work::FindDuplicates(_)) if job.work == GROUPING => self.form_groups(job.id).await,
+            Some(Work::FindDuplicates(_)) => Ok(self.match_images().await?),
+            None => Err(ApiError::new(Reason::Internal, "this version does not know the kind of the job").into()),
         }
     }
 

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, JobPart, Metadata, SlotRange};
 
 use crate::metadata::jobs::{GROUPING, may_step};
 
-/// Most bytes of a problem's description in the metadata.
-const MAX_PROBLEM_BYTES: usize = 256;
+/// Seconds between the reports of a job that makes no progress.
+const STALL_INTERVAL: f64 = 15.0;
 
 /// The slots that the cluster map gives to a group.
 pub(super) fn slots_of(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
@@ -43,25 +42,19 @@ pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> Job
     JobPart { finished: part.finished || job.work == GROUPING, ..part }
 }
 
-/// Updates the rate and the problem of `part` after a step.
-pub(super) fn note_step(part: &mut JobPart, done_count: u64, took: Duration, error: Option<&ApiError>) {
+/// Updates the rate of `part` after a step.
+pub(super) fn note_step(part: &mut JobPart, done_count: u64, took: Duration) {
     let rate = done_count as f64 / took.as_secs_f64().max(1e-3);
     let is_first = part.images_per_second == 0.0;
     part.images_per_second = if is_first || part.finished { rate } else { (part.images_per_second + rate) / 2.0 };
-    // These pass by themselves, and need nobody's attention.
-    let is_usual = |e: &&ApiError| {
-        matches!(e.reason, Reason::SlotsMoved | Reason::NotLeader | Reason::SchemaChanged | Reason::JobEnded)
-    };
-    let problem = error.filter(|e| !is_usual(e)).map_or("", |e| &e.message);
-    part.last_error = problem[..problem.floor_char_boundary(MAX_PROBLEM_BYTES)].to_owned();
 }
 
 /// The report in the metadata that says the same as `part` about the job's state, if there is one.
 pub(super) fn reported<'a>(job: &'a JobEntry, part: &JobPart) -> Option<&'a JobPart> {
-    let state = |p: &JobPart| (p.group_id, p.finished.then_some(p.skipped_count));
-    job.parts
-        .iter()
-        .find(|known| known.slots == part.slots && state(known) == state(part) && known.last_error == part.last_error)
+    // The words of a problem may change with each try.
+    let stall = |p: &JobPart| ((p.stalled_seconds / STALL_INTERVAL) as u64, p.last_error.is_empty());
+    let state = |p: &JobPart| (p.group_id, p.finished.then_some(p.skipped_count), stall(p));
+    job.parts.iter().find(|known| known.slots == part.slots && state(known) == state(part))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use omma_common::retry::Backoff;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob,
+    CompleteDuplicates, FailJob, JobEntry, JobPart, MetadataCommand, ProposeMetadataRequest, ReportJob,
 };
 
 use super::{PROPOSAL_TIMEOUT, progress};
@@ -16,6 +16,9 @@ use crate::node::{Node, peers};
 
 /// Least time between two reports that only have new counts. Every node stores the whole metadata after each one.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The same for a report that only has a new cursor. That tells which images are skipped.
+const CURSOR_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Reports for one job in one shard group.
 pub(super) struct Reporter<'a> {
@@ -34,9 +37,10 @@ impl<'a> Reporter<'a> {
     /// Reports a step, or keeps its count for the next report.
     pub(super) async fn note_step(&mut self, job: &JobEntry, part: &mut JobPart, done_count: u64) {
         self.done_count += done_count;
-        let is_due = self.reported_at.is_none_or(|at| at.elapsed() >= MIN_INTERVAL);
+        let is_due = |interval| self.reported_at.is_none_or(|at| at.elapsed() >= interval);
         let is_worth_it = match progress::reported(job, part) {
-            Some(known) => is_due && (self.done_count > 0 || known.remaining_count != part.remaining_count),
+            Some(known) if self.done_count > 0 || known.remaining_count != part.remaining_count => is_due(MIN_INTERVAL),
+            Some(known) => part.skipped_count > 0 && known.cursor != part.cursor && is_due(CURSOR_INTERVAL),
             None => true,
         };
         if is_worth_it {
@@ -66,6 +70,12 @@ impl<'a> Reporter<'a> {
 /// Fails unless the leader of the metadata says that a step may begin.
 pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(node, Command::ReportJob(ReportJob { job_id, ..ReportJob::default() })).await
+}
+
+/// Gives up on a job. If that is lost, the caller comes to the same decision again.
+pub(super) async fn fail(node: &Node, job: &JobEntry, failure: String) {
+    tracing::warn!(job = job.id, collection = job.collection, "a job has failed: {failure}");
+    let _ = propose(node, Command::FailJob(FailJob { job_id: job.id, attempt: job.attempt, failure })).await;
 }
 
 /// Ends a job whose groups of duplicates are stored.

@@ -91,6 +91,11 @@ impl Memory {
         self.usage().map_or(Ok(()), |usage| check(usage, bytes as u64 + MIN_RESERVE / 2))
     }
 
+    /// Checks whether `bytes` are free above the reserve, so that a job can take them and nobody's images are refused.
+    pub(crate) fn check_for_job(&self, bytes: usize) -> Result<(), MemoryFull> {
+        self.usage().map_or(Ok(()), |usage| check(usage, bytes as u64 + reserve(usage)))
+    }
+
     pub(crate) fn scrape(&self, out: &mut Scrape) {
         if let Some(usage) = self.usage() {
             let left = usage.tightest.free.saturating_sub(reserve(usage));

@@ -4,7 +4,7 @@ use omma_common::limits::{MAX_DELETION_JOBS, MAX_JOBS};
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
-    CompleteDuplicates, DuplicatesStage, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
+    CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
     SlotRange, StartDeletion, StartDuplicates,
 };
 use omma_proto::v1::{Collection, Filter, JobState};
@@ -73,7 +73,12 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> A
     let collection = live_collection(metadata, start.collection_uid)?.clone();
     // A filter without a condition would hold for all images.
     let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
-    let job_id = self::start(metadata, &collection, Work::DeleteMatching(filter), start.time)?;
+    let work = Work::DeleteMatching(filter);
+    let job_id = self::start(metadata, &collection, work.clone(), start.time)?;
+    let is_replaced = |job: &JobEntry| {
+        job.state() == JobState::Failed && job.collection_uid == collection.uid && job.work.as_ref() == Some(&work)
+    };
+    end_all(metadata, is_replaced, JobState::Cancelled, start.time);
     Ok(Effect { collection, job_id, changed: true })
 }
 
@@ -157,17 +162,31 @@ fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRe
 pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> Changed {
     let job = job_mut(metadata, set.job_id)?;
     match (job.state(), set.state()) {
-        (JobState::Cancelled, JobState::Cancelled) => return Ok(false),
+        (JobState::Cancelled, JobState::Cancelled) | (JobState::Failed, JobState::Paused) => return Ok(false),
         (JobState::Done | JobState::Cancelled, _) => return Err(MetadataRefusal::JobEnded),
         (_, JobState::Cancelled) => end_all(metadata, |job| job.id == set.job_id, JobState::Cancelled, set.time),
         (_, JobState::Paused) => job.set_state(JobState::Paused),
-        (_, JobState::Running) => {
+        (before, JobState::Running) => {
+            if before == JobState::Failed {
+                (job.attempt, job.failure) = (job.attempt.wrapping_add(1), String::new());
+                job.parts.iter_mut().for_each(|part| (part.stalled_seconds, part.last_error) = (0.0, String::new()));
+            }
             job.set_state(JobState::Running);
             settle(metadata, set.job_id, set.time);
         }
         _ => return Err(MetadataRefusal::Invalid),
     }
     Ok(true)
+}
+
+/// Gives up on a job until somebody resumes it. It keeps its cursors and its filter for that.
+pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> Changed {
+    let job = job_mut(metadata, fail.job_id)?;
+    let is_current = may_step(job) && job.attempt == fail.attempt;
+    if is_current {
+        (job.state, job.failure) = (JobState::Failed.into(), fail.failure);
+    }
+    Ok(is_current)
 }
 
 /// Notes a step. It counts even if the job was paused or cancelled meanwhile.

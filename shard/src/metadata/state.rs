@@ -79,6 +79,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> Applied {
         Some(Command::StartDuplicates(start)) => jobs::start_duplicates(metadata, start),
         Some(Command::CompleteDuplicates(end)) => without_collection(jobs::complete_duplicates(metadata, end)),
         Some(Command::SetJobState(set)) => without_collection(jobs::set_state(metadata, &set)),
+        Some(Command::FailJob(fail)) => without_collection(jobs::fail(metadata, fail)),
         Some(Command::ReportJob(report)) => without_collection(jobs::report(metadata, report)),
         Some(Command::CreateSubscription(new)) => without_collection(subscriptions::create(metadata, new)),
         Some(Command::DeleteSubscription(delete)) => without_collection(subscriptions::delete(metadata, &delete)),

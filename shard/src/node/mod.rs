@@ -10,6 +10,7 @@ pub(crate) mod encode;
 mod encoders;
 mod expiry;
 mod identity;
+mod job_metrics;
 mod local_replicas;
 mod observe;
 pub(crate) mod peers;

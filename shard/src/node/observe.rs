@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// The reports of those `nodes` that answer within `limit`, and with the expected id.
-    pub(super) async fn observe_nodes(
+    pub(crate) async fn observe_nodes(
         &self,
         nodes: Vec<&Peer>,
         limit: Duration,

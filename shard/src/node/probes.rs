@@ -55,6 +55,7 @@ impl HealthSource for Node {
             images(out, &replica.group().to_string(), &state);
         }
         collection_metrics::scrape(out, &self.metadata.current(), &self.local_replicas());
+        super::job_metrics::scrape(out, &self.metadata.current().jobs);
         let proposals = replicas.iter().map(Replica::queue_usage);
         let queues = [
             ("encoder", self.encoder.occupancy()),

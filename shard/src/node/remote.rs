@@ -18,8 +18,9 @@ use omma_common::slot::slot_of;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
 use omma_proto::internal::v1::{
     ChangeDuplicatesRequest, DuplicateChange, GetImagesRequest, GetStandInsRequest, Group, GroupHit, GroupImage,
-    GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
+    GroupQuery, GroupRequestHeader, ListGroupRequest, ListGroupResponse, Metadata, SearchGroupRequest,
 };
+use omma_proto::v1::Filter;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
@@ -29,6 +30,8 @@ use super::{Node, blocking};
 const THUMBNAILS_PER_CALL: usize = 24;
 /// Most images of another call.
 const IMAGES_PER_CALL: usize = 128;
+/// Any of many equal images will do as candidates. If each of them read all the others, the cost would grow with the square.
+const MAX_TIES: u32 = 64;
 /// Most queries of one call, which other reads may have to wait for.
 const QUERIES_PER_CALL: usize = 16;
 /// All jobs share the reads of a node as one client.
@@ -77,8 +80,13 @@ impl<'a> RemoteCollection<'a> {
         field_id: u32,
         embeddings: &[Bytes],
         k: usize,
+        filter: Option<&Filter>,
     ) -> Result<Vec<Vec<GroupHit>>, ApiError> {
-        let query = |embedding: &Bytes| plan::single(plan::knn(field_id, embedding.clone()), k);
+        let query = |embedding: &Bytes| GroupQuery {
+            filter: filter.cloned(),
+            max_ties: Some(MAX_TIES),
+            ..plan::single(plan::knn(field_id, embedding.clone()), k)
+        };
         let mut found = Vec::new();
         for embeddings in embeddings.chunks(QUERIES_PER_CALL) {
             let calls = self.groups().into_iter().map(|group| {

@@ -33,8 +33,11 @@ impl Selected {
             query.excluded.iter().filter_map(|filter| now.index.select_any(filter)).chain(now.expired(expiry)),
         );
         let everything = || now.index.select(&Filter::default());
-        let mut scope =
-            Scope { allowed: query.filter.as_ref().map(|filter| now.index.select(filter)), skipped: HashSet::new() };
+        let mut scope = Scope {
+            allowed: query.filter.as_ref().map(|filter| now.index.select(filter)),
+            skipped: HashSet::new(),
+            max_ties: query.max_ties,
+        };
         if scope.allowed.is_none() && excluded.iter().map(Selection::len).sum::<usize>() <= MAX_SKIPPED {
             scope.skipped.extend(excluded.iter().flat_map(Selection::keys));
         } else {
@@ -47,7 +50,11 @@ impl Selected {
 
     /// The scope as a filter, which can be narrowed. Only for a query that collapses its hits.
     pub(super) fn narrowable(&self) -> Scope {
-        Scope { allowed: self.scope.allowed.clone().or_else(|| self.all.clone()), skipped: self.scope.skipped.clone() }
+        Scope {
+            allowed: self.scope.allowed.clone().or_else(|| self.all.clone()),
+            skipped: self.scope.skipped.clone(),
+            ..self.scope
+        }
     }
 
     /// The part of `scope` that satisfies the condition of a retriever.
@@ -55,6 +62,6 @@ impl Selected {
         let satisfying = self.conditions.get(&retriever)?;
         let allowed =
             scope.allowed.as_ref().map_or_else(|| satisfying.clone(), |allowed| allowed.intersection(satisfying));
-        Some(Scope { allowed: Some(allowed), skipped: scope.skipped.clone() })
+        Some(Scope { allowed: Some(allowed), skipped: scope.skipped.clone(), ..*scope })
     }
 }

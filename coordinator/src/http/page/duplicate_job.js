@@ -1,10 +1,17 @@
 // The button that starts the search for duplicates, and the progress of that job.
 import { at, jobs, json, posted } from './api.js';
-import { fill, hasEnded, phrases } from './jobs.js';
+import { fill, hasEnded, notCompared, phrases } from './jobs.js';
 import { el, say, sure, write } from './ui.js';
 import { refusal } from './duplicate_list.js';
 
 const EVERY = 700;
+
+/** What the groups lack after a job that no longer runs.
+ * @param {Maybe<Rest.Job>} job */
+function shortfall(job) {
+  if (job?.state === 'failed') return `The search for duplicates has failed: ${job.last_error}`;
+  return job?.skipped_count ? `${notCompared(job)}, so copies may be missing.` : '';
+}
 
 export class Finder {
   /** @type {Maybe<string>} */ collection = null;
@@ -22,7 +29,7 @@ export class Finder {
   }
 
   get isRunning() {
-    return this.job ? !hasEnded(this.job) : false;
+    return this.job ? !hasEnded(this.job) && this.job.state !== 'failed' : false;
   }
 
   /** Follows the newest job of a collection; null for none.
@@ -44,7 +51,7 @@ export class Finder {
       if (collection !== this.collection) return;
       say('Looking for duplicates.');
       this.#show(job);
-      if (hasEnded(job)) this.ended();
+      if (!this.isRunning) this.ended();
     } catch (error) {
       this.tell(refusal(/** @type {Problem} */ (error), 'look for duplicates'));
     }
@@ -64,7 +71,7 @@ export class Finder {
     clearTimeout(this.timer);
     this.job = job;
     this.invite(this.button.className === 'main');
-    write(this.words, job && this.isRunning ? [...phrases(job), job.last_error].filter(Boolean).join(', ') : '');
+    write(this.words, job && this.isRunning ? [...phrases(job), job.last_error].filter(Boolean).join(', ') : shortfall(job));
     if (job) fill(this.bar, job);
     this.bar.hidden = !this.isRunning;
     if (job && this.isRunning) this.timer = setTimeout(() => this.#ask(job), EVERY);

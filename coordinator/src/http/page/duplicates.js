@@ -123,7 +123,7 @@ class DuplicatesView {
   async #found() {
     this.changed();
     await this.#load(this.root.className ? null : this.list?.kind);
-    say(`${this.title.textContent}.`);
+    say(`${this.title.textContent}. ${this.finder.words.textContent}`.trim());
   }
 
   /** @param {string} message */

@@ -14,22 +14,24 @@ export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
 /** @param {Rest.Job} job */
 const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 /** @param {Rest.Job} job */
-const total = (job) => job.done_count + job.remaining_count + job.skipped_count;
+const total = (job) => job.done_count + job.remaining_count + (job.kind === 'backfill' ? job.skipped_count : 0);
 /** @param {Rest.Job} job */
 const title = ({ field, kind }) => /** @type {Record<string, string>} */ ({ backfill: `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
+/** @param {Rest.Job} job */
+export const notCompared = (job) => `${plural(job.skipped_count, 'picture')} could not be compared`;
 
 /** How far a job is, as phrases.
  * @param {Rest.Job} job */
 export function phrases(job) {
   const { state, done_count: done, skipped_count: skipped, time_left: left = 0 } = job;
-  const lacking = `${plural(skipped, 'picture')} without a thumbnail must be indexed again`;
+  const lacking = job.kind === 'find_duplicates' ? notCompared(job) : `${plural(skipped, 'picture')} without a thumbnail must be indexed again`;
   if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
   if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
   return present([
     state !== 'running' && state,
     hasEnded(job) ? plural(done, 'picture') : total(job) ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && 'starting',
     state === 'running' && left > 0 && `${lasting(left)} left`,
-    !hasEnded(job) && skipped > 0 && lacking,
+    state !== 'cancelled' && skipped > 0 && lacking,
   ]).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
 }
 
@@ -129,7 +131,7 @@ export class JobList {
     fill($('progress', row), job);
     if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
     $('.acts', row).hidden = hasEnded(job);
-    [job.state === 'paused' ? 'Resume' : 'Pause', 'Cancel'].forEach((how, i) => {
+    [['paused', 'failed'].includes(job.state) ? 'Resume' : 'Pause', 'Cancel'].forEach((how, i) => {
       const button = row.querySelectorAll('button')[i];
       write(button, how);
       button.ariaLabel = `${how}: ${title(job)}, ${job.collection}`;

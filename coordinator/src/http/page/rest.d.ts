@@ -40,7 +40,7 @@ declare namespace Rest {
     collection: string;
     kind: 'delete_matching' | 'backfill' | 'find_duplicates';
     field: string;
-    state: 'running' | 'paused' | 'waiting' | 'done' | 'cancelled';
+    state: 'running' | 'paused' | 'waiting' | 'done' | 'cancelled' | 'failed';
     done_count: number;
     remaining_count: number;
     skipped_count: number;

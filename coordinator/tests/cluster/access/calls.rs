@@ -142,6 +142,7 @@ impl As<'_> {
             "DeleteModel" => models.delete_model(pb::DeleteModelRequest::default()).await.map(drop),
             "ListJobs" => jobs.list_jobs(pb::ListJobsRequest { collection }).await.map(drop),
             "GetJob" => jobs.get_job(pb::GetJobRequest::default()).await.map(drop),
+            "ListSkippedImages" => jobs.list_skipped_images(pb::ListSkippedImagesRequest::default()).await.map(drop),
             "PauseJob" => jobs.pause_job(pb::PauseJobRequest::default()).await.map(drop),
             "ResumeJob" => jobs.resume_job(pb::ResumeJobRequest::default()).await.map(drop),
             "CancelJob" => jobs.cancel_job(pb::CancelJobRequest::default()).await.map(drop),

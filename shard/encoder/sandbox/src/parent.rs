@@ -4,8 +4,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::marker::PhantomData;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::message::{FromChild, WORK_VARIABLE, receive, send};
@@ -31,6 +31,9 @@ pub enum Failure {
     /// With how it ended. A child that needs more memory than it has reserved ends like this, too.
     #[error("has crashed or exceeded its memory ({0})")]
     Crashed(String),
+    /// By another process, or by the kernel when memory is short. This is not the task's fault.
+    #[error("was killed ({0})")]
+    Killed(ExitStatus),
     /// See [`Task::time_limit`].
     #[error("takes too long")]
     TooSlow,
@@ -98,8 +101,24 @@ impl<W: Work> Sandbox<W> {
                 Ok(reply)
             }
             Err(Ok(failure)) => Err(failure),
-            Err(Err(_)) => Err(Failure::Crashed(child.end())),
+            Err(Err(error)) => Err(why_ended(&error, child.end())),
         }
+    }
+}
+
+/// The failure of a child that has ended with `status`, after the conversation broke off with `error`.
+fn why_ended(error: &io::Error, status: io::Result<ExitStatus>) -> Failure {
+    /// SIGHUP, SIGINT, SIGKILL and SIGTERM, which no fault of a program causes.
+    const FROM_OUTSIDE: [i32; 4] = [1, 2, 9, 15];
+    // Otherwise this process has killed it, for what it said.
+    let was_gone =
+        matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset);
+    match status {
+        Ok(status) if was_gone && status.signal().is_some_and(|signal| FROM_OUTSIDE.contains(&signal)) => {
+            Failure::Killed(status)
+        }
+        Ok(status) => Failure::Crashed(status.to_string()),
+        Err(error) => Failure::Crashed(error.to_string()),
     }
 }
 
@@ -181,15 +200,15 @@ impl Running {
     }
 
     /// Kills it, and says how it has ended.
-    fn end(&mut self) -> String {
+    fn end(&mut self) -> io::Result<ExitStatus> {
         let _ = self.process.kill();
-        self.process.wait().map_or_else(|error| error.to_string(), |status| status.to_string())
+        self.process.wait()
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.end();
+        let _ = self.end();
     }
 }
 

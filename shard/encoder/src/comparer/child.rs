@@ -10,7 +10,7 @@ use omma_sandbox::Work;
 use quick_cache::unsync::Cache;
 use serde::{Deserialize, Serialize};
 
-use super::{Candidate, Comparison};
+use super::{Candidate, Comparison, NotCompared};
 
 /// No thumbnail of Omma's has more pixels.
 const MAX_PIXELS: u64 = 512 * 1024;
@@ -113,15 +113,18 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
     BoundingBox { left, top, width: right - left, height: bottom - top }
 }
 
+/// `Ok(None)`: the picture has nothing to compare.
+type Decoded = Result<Option<Arc<Picture>>, NotCompared>;
+
 /// Has the latest pictures by the hashes of their thumbnails: the copies of a picture all name each other.
-pub(super) struct Compare(Cache<blake3::Hash, Option<Arc<Picture>>>);
+pub(super) struct Compare(Cache<blake3::Hash, Decoded>);
 
 omma_sandbox::register!(Compare);
 
 impl Work for Compare {
     const NAME: &'static str = "omma-comparer";
     type Request = Request;
-    type Reply = Vec<Option<Reply>>;
+    type Reply = Vec<Result<Option<Reply>, NotCompared>>;
 
     fn start() -> Self {
         crate::os::keep_free_memory();
@@ -129,29 +132,30 @@ impl Work for Compare {
     }
 
     fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Reply, Vec<u8>) {
-        let own = file.split_off(..request.bytes).and_then(|thumbnail| self.picture(thumbnail, request.look));
+        let mut next = |bytes: usize| self.picture(file.split_off(..bytes).ok_or(NotCompared)?, request.look);
+        let own = next(request.bytes);
         let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
-            let (thumbnail, own) = (file.split_off(..bytes)?, own.as_ref()?);
-            let other = self.picture(thumbnail, request.look)?;
+            let (Some(own), Some(other)) = (&own.clone()?, next(bytes)?) else { return Ok(None) };
             catch_panic(|| match request.look {
                 Look::Compare if is_first => compare(&other, own).map(Reply::from),
                 Look::Compare => compare(own, &other).map(Reply::from),
                 Look::Locate => locate(own, &other).map(Reply::of_part),
-            })?
+            })
+            .ok_or(NotCompared)
         });
         (replies.collect(), Vec::new())
     }
 }
 
 impl Compare {
-    fn picture(&mut self, thumbnail: &[u8], look: Look) -> Option<Arc<Picture>> {
+    fn picture(&mut self, thumbnail: &[u8], look: Look) -> Decoded {
         // Hits seldom come again, and locating adds much to the memory of a picture.
         if matches!(look, Look::Locate) {
-            return picture(thumbnail).map(Arc::new);
+            return picture(thumbnail);
         }
         let hash = blake3::hash(thumbnail);
         self.0.get(&hash).cloned().unwrap_or_else(|| {
-            let decoded = picture(thumbnail).map(Arc::new);
+            let decoded = picture(thumbnail);
             self.0.insert(hash, decoded.clone());
             decoded
         })
@@ -159,10 +163,10 @@ impl Compare {
 }
 
 /// A thumbnail is small enough for the memory that a child may use without a reservation.
-fn picture(thumbnail: &[u8]) -> Option<Picture> {
+fn picture(thumbnail: &[u8]) -> Decoded {
     let decode = Decode { max_pixels: MAX_PIXELS, needed: u32::MAX, page: 0, reserve: &mut |_| Ok(()) };
-    let pixels = decode.run(thumbnail).ok()?.pixels;
-    catch_panic(|| Picture::new(pixels.width(), pixels.height(), pixels.as_raw()))?
+    let pixels = decode.run(thumbnail).map_err(|_| NotCompared)?.pixels;
+    catch_panic(|| Picture::new(pixels.width(), pixels.height(), pixels.as_raw()).map(Arc::new)).ok_or(NotCompared)
 }
 
 #[cfg(test)]

@@ -140,6 +140,7 @@ fn failed(failure: Failure, time_limit: Duration) -> ApiError {
     }
     match failure {
         Failure::NotStarted(_) => ApiError::new(Reason::Internal, format!("a process for decoding pictures {failure}")),
+        Failure::Killed(_) => ApiError::new(Reason::WorkerKilled, format!("a process for decoding pictures {failure}")),
         Failure::Crashed(_) => {
             ApiError::new(Reason::UnsupportedPicture, format!("the decoder of this picture {failure}"))
         }

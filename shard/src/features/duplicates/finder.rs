@@ -1,21 +1,23 @@
 //! Finds the copies of pictures: the index names candidates, digests tell the identical ones, and verification of the
 //! thumbnails decides about the others.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::duplicates::relation::{identical, is_close, is_copy};
+use omma_common::duplicates::state::MATCHED;
 use omma_common::error::ApiError;
+use omma_common::filter::{exists, not};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_COPIES;
-use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
-use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison};
+use omma_encoder::{BUILT_IN_NAME, Candidate, Compared, Comparison, NotCompared};
 use omma_proto::internal::v1::{EncodePictureRequest, GroupHit, GroupRequestHeader, Match, Matches};
-use omma_proto::v1::Duplicate;
+use omma_proto::v1::{Duplicate, SkipReason};
 
 use super::subject::{Identity, Subject, seen_from};
 use crate::group::state_machine::StateError;
@@ -50,6 +52,7 @@ pub(crate) struct Finder<'a> {
 struct Found {
     hit: GroupHit,
     identity: Identity,
+    has_matches: bool,
     /// As in a `Match`.
     comparison: Comparison,
 }
@@ -59,7 +62,27 @@ struct Found {
 struct Findings {
     found: Vec<Found>,
     /// The result for each picture that was looked at.
-    seen: HashMap<Identity, Option<Comparison>>,
+    seen: HashMap<Identity, Compared>,
+}
+
+impl Findings {
+    /// What a job stores for the picture `own`: each other picture once.
+    fn into_matches(self, own: Identity) -> Matches {
+        let mut pictures = HashSet::new();
+        let stored = self.found.into_iter().filter(|found| is_close(&found.comparison.relation)).filter(|found| {
+            let is_first = pictures.len() < MAX_COPIES && pictures.insert(found.identity);
+            // An image that was alone when a job looked at it is only known from the matches of others.
+            is_first || (found.identity == own && !found.has_matches)
+        });
+        let matches = stored.map(|Found { hit, identity, comparison, .. }| Match {
+            id: hit.id,
+            identity: identity.to_vec().into(),
+            relation: Some(comparison.relation),
+        });
+        let skip_reason =
+            if self.seen.values().all(Result::is_ok) { SkipReason::Unspecified } else { SkipReason::Unusable };
+        Matches { matches: matches.collect(), skip_reason: skip_reason.into() }
+    }
 }
 
 impl<'a> Finder<'a> {
@@ -84,31 +107,47 @@ impl<'a> Finder<'a> {
     }
 
     /// The copies and other shots of each subject, the closest first.
-    pub(crate) async fn copies(&self, subjects: Vec<Subject>) -> Result<Vec<Vec<Duplicate>>, ApiError> {
-        let of = |(own, found): (Identity, Vec<Found>)| {
-            let copies = found.into_iter().take(MAX_COPIES).map(|Found { hit, identity, comparison }| Duplicate {
+    pub(crate) async fn copies(&self, mut subjects: Vec<Subject>) -> Result<Vec<Vec<Duplicate>>, ApiError> {
+        let of = |(own, Findings { found, .. }): (Identity, Findings)| {
+            let copies = found.into_iter().take(MAX_COPIES).map(|Found { hit, identity, comparison, .. }| Duplicate {
                 id: hit.id,
                 score: hit.score,
                 relation: Some(seen_from(identity, own, &comparison.relation)),
             });
             copies.collect()
         };
-        Ok(self.find(subjects).await?.into_iter().map(of).collect())
+        let found: Vec<_> = self.find(&mut subjects).await?.try_collect().await?;
+        Ok(found.into_iter().map(of).collect())
     }
 
-    /// The same as a job stores it, with each picture once.
-    pub(crate) async fn matches(&self, subjects: Vec<Subject>) -> Result<Vec<Matches>, ApiError> {
-        let of = |(_, mut found): (Identity, Vec<Found>)| {
-            found.retain(|found| is_close(&found.comparison.relation));
-            found.dedup_by_key(|found| found.identity);
-            let matches = found.into_iter().take(MAX_COPIES).map(|Found { hit, identity, comparison }| Match {
-                id: hit.id,
-                identity: identity.to_vec().into(),
-                relation: Some(comparison.relation),
-            });
-            Matches { matches: matches.collect() }
-        };
-        Ok(self.find(subjects).await?.into_iter().map(of).collect())
+    /// Adds the same to `all` as a job stores it. After an error, `all` has the matches of the subjects before the one that failed.
+    pub(crate) async fn matches(&self, subjects: Vec<Subject>, all: &mut Vec<Matches>) -> Result<(), ApiError> {
+        // Identical images have the same matches.
+        let (mut positions, mut different, mut wanted) = (HashMap::new(), Vec::new(), Vec::new());
+        for subject in subjects {
+            let key = (subject.identity, subject.embedding.is_empty(), subject.thumbnail.clone());
+            wanted.push(*positions.entry(key).or_insert_with(|| {
+                different.push(subject);
+                different.len() - 1
+            }));
+        }
+        let (mut findings, mut known) = (self.find(&mut different).await?, Vec::new());
+        for position in wanted {
+            if position == known.len() {
+                let next = findings.try_next().await?;
+                known.extend(next.map(|(own, found)| found.into_matches(own)));
+            }
+            all.extend(known.get(position).cloned());
+        }
+        Ok(())
+    }
+
+    /// Ids of images without matches that may be identical to the image `id`. In a crowd, they may be among nobody's hits.
+    pub(super) async fn unmatched_twins(&self, id: &str) -> Result<Vec<String>, ApiError> {
+        let subject = self.subjects(vec![id.to_owned()], true).await?.remove(id);
+        let embedding = Vec::from_iter(subject.map(|subject| subject.embedding).filter(|own| !own.is_empty()));
+        let hits = self.collection.search(self.field, &embedding, HITS, Some(&not(exists(MATCHED)))).await?.concat();
+        Ok(hits.into_iter().filter(|hit| hit.score >= IDENTICAL_SCORE).map(|hit| hit.id).collect())
     }
 
     /// Number of subjects that keep the cores busy.
@@ -116,19 +155,22 @@ impl<'a> Finder<'a> {
         2 * cores()
     }
 
-    async fn find(&self, mut subjects: Vec<Subject>) -> Result<Vec<(Identity, Vec<Found>)>, ApiError> {
+    async fn find(
+        &self,
+        subjects: &mut [Subject],
+    ) -> Result<impl Stream<Item = Result<(Identity, Findings), ApiError>> + Unpin, ApiError> {
         for subject in subjects.iter_mut().filter(|subject| subject.embedding.is_empty()) {
             subject.embedding = self.encode(&subject.thumbnail).await?;
         }
         let embeddings: Vec<_> = subjects.iter().map(|s| s.embedding.clone()).filter(|e| !e.is_empty()).collect();
-        let mut hits = self.collection.search(self.field, &embeddings, HITS).await?.into_iter();
+        let mut hits = self.collection.search(self.field, &embeddings, HITS, None).await?.into_iter();
         let each = subjects.iter().map(|subject| {
             self.find_one(
                 subject,
                 if subject.embedding.is_empty() { Vec::new() } else { hits.next().unwrap_or_default() },
             )
         });
-        futures::stream::iter(each.collect::<Vec<_>>()).buffered(Self::at_once()).try_collect().await
+        Ok(futures::stream::iter(each.collect::<Vec<_>>()).buffered(Self::at_once()))
     }
 
     /// The embedding of a thumbnail; empty if there can be none.
@@ -149,25 +191,24 @@ impl<'a> Finder<'a> {
         }
     }
 
-    async fn find_one(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Vec<Found>), ApiError> {
+    async fn find_one(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Findings), ApiError> {
         let (mut findings, is_full) = (Findings::default(), hits.len() == HITS);
         let lowest = hits.last().map_or(0.0, |hit| hit.score);
         let has_ended = self.go_through(subject, hits, &mut findings).await?;
         if !has_ended && is_full && findings.seen.len() <= ROUND_OF_JOB && !subject.thumbnail.is_empty() {
             let embedding = std::slice::from_ref(&subject.embedding);
-            let mut more = self.collection.search(self.field, embedding, HITS_IN_A_CROWD).await?.concat();
+            let mut more = self.collection.search(self.field, embedding, HITS_IN_A_CROWD, None).await?.concat();
             more.retain(|hit| hit.score < lowest - SCORE_NOISE);
             more.dedup_by(|later, earlier| earlier.score - later.score < SCORE_NOISE);
             more.truncate(HITS);
             self.go_through(subject, more, &mut findings).await?;
         }
-        let mut found = findings.found;
-        found.sort_by(|a, b| {
+        findings.found.sort_by(|a, b| {
             let (x, y) = (&a.comparison, &b.comparison);
             let closer = x.relation.kind.cmp(&y.relation.kind).then(y.agreement.total_cmp(&x.agreement));
             closer.then_with(|| (a.identity, &a.hit.id).cmp(&(b.identity, &b.hit.id)))
         });
-        Ok((subject.identity, found))
+        Ok((subject.identity, findings))
     }
 
     /// Looks at the hits in rounds. Returns whether one had no copy.
@@ -198,9 +239,14 @@ impl<'a> Finder<'a> {
         let new: Vec<_> = new.map(|c| (c.identity, c)).collect::<HashMap<_, _>>().into_values().collect();
         findings.seen.extend(new.iter().map(|candidate| candidate.identity).zip(self.compare(subject, &new).await?));
         for hit in hits {
-            let Some(&Subject { identity, .. }) = candidates.get(&hit.id) else { continue };
-            let comparison = findings.seen.get(&identity).cloned().flatten();
-            findings.found.extend(comparison.map(|comparison| Found { hit: hit.clone(), identity, comparison }));
+            let Some(&Subject { identity, has_matches, .. }) = candidates.get(&hit.id) else { continue };
+            let comparison = findings.seen.get(&identity).cloned().and_then(Result::ok).flatten();
+            findings.found.extend(comparison.map(|comparison| Found {
+                hit: hit.clone(),
+                identity,
+                has_matches,
+                comparison,
+            }));
         }
         Ok(())
     }
@@ -211,17 +257,26 @@ impl<'a> Finder<'a> {
         ids: Vec<String>,
         include_embeddings: bool,
     ) -> Result<HashMap<String, Subject>, ApiError> {
-        let fields = [FILE, THUMBNAIL].into_iter().chain(include_embeddings.then_some(self.field));
+        let fields = [FILE, THUMBNAIL, MATCHES].into_iter().chain(include_embeddings.then_some(self.field));
         let images = self.collection.get(ids, &Vec::from_iter(fields)).await?.into_iter();
         Ok(images.map(|image| (image.id.clone(), Subject::of(&image, self.field))).collect())
     }
 
     /// What `subject` has in common with each candidate, as in a `Match`.
-    pub(super) async fn compare(
-        &self,
-        subject: &Subject,
-        candidates: &[&Subject],
-    ) -> Result<Vec<Option<Comparison>>, ApiError> {
+    pub(super) async fn compare(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
+        let mut all = self.compare_together(subject, candidates).await?;
+        // One pair that crashes the child takes the others of its call along.
+        for (compared, candidate) in all.iter_mut().zip(candidates) {
+            if compared.is_err()
+                && let Some(alone) = self.compare_together(subject, &[candidate]).await?.pop()
+            {
+                *compared = alone;
+            }
+        }
+        Ok(all)
+    }
+
+    async fn compare_together(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
         let RemoteCollection { node, purpose, deadline, .. } = self.collection;
         let is_in_doubt =
             |c: &Subject| c.identity != subject.identity && !c.thumbnail.is_empty() && !subject.thumbnail.is_empty();
@@ -233,14 +288,15 @@ impl<'a> Finder<'a> {
             true => Vec::new().into_iter(),
             false => comparer.compare(subject.thumbnail.clone(), pairs, purpose.client(), deadline).await?.into_iter(),
         };
-        let result = |candidate: &&Subject| match is_in_doubt(candidate) {
-            true => {
-                looks.next()?.map(|look| Comparison { relation: subject.corrected(candidate, look.relation), ..look })
-            }
-            false => {
-                (candidate.identity == subject.identity).then(|| Comparison { relation: identical(), agreement: 1.0 })
-            }
-        };
+        let result =
+            |candidate: &&Subject| match is_in_doubt(candidate) {
+                true => {
+                    let look = looks.next().ok_or(NotCompared)??;
+                    Ok(look.map(|look| Comparison { relation: subject.corrected(candidate, look.relation), ..look }))
+                }
+                false => Ok((candidate.identity == subject.identity)
+                    .then(|| Comparison { relation: identical(), agreement: 1.0 })),
+            };
         Ok(candidates.iter().map(result).collect())
     }
 }

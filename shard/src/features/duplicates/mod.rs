@@ -1,10 +1,13 @@
 //! Finds copies of pictures, and puts them into groups.
 //!
 //! `finder` asks the index for the candidates of a `subject`, and verifies them. A job does that for each image, and stores the
-//! matches in the field `omma.matches`. Then `regroup` reads all matches, and `changes` the field `omma.duplicates` to the
-//! `memberships` of the groups that `grouping` forms. `stand_ins` tells readers which images are really hidden.
+//! matches in the field `omma.matches`. Then `regroup` divides the images into `components`, and for one `batch` of these at a time
+//! `changes` the field `omma.duplicates` to the `memberships` of the groups that `grouping` forms. `stand_ins` tells readers which
+//! images are really hidden.
 
+mod batch;
 pub(crate) mod changes;
+mod components;
 mod finder;
 mod grouping;
 mod memberships;

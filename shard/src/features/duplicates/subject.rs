@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use omma_common::duplicates::relation::{is_copy, reversed};
+use omma_common::duplicates::state::MATCHED;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
 use omma_proto::attributes::string;
@@ -30,6 +31,8 @@ pub(crate) struct Subject {
     pub(super) embedding: Bytes,
     /// May be empty.
     pub(super) thumbnail: Bytes,
+    /// Grouping finds it, even if no match of another image names it.
+    pub(super) has_matches: bool,
     is_raw: bool,
     /// In seconds.
     taken: Option<i64>,
@@ -49,7 +52,17 @@ impl Subject {
             _ => None,
         };
         let (identity, is_raw) = (identity.unwrap_or_default(), file.get("format") == Some(&string("RAW")));
-        Self { id: id.to_owned(), identity, has_digest: !digest.is_empty(), embedding, thumbnail, is_raw, taken }
+        let has_matches = values::attributes_value(values, MATCHES).attributes.contains_key(MATCHED);
+        Self {
+            id: id.to_owned(),
+            identity,
+            has_digest: !digest.is_empty(),
+            embedding,
+            thumbnail,
+            has_matches,
+            is_raw,
+            taken,
+        }
     }
 
     pub(crate) fn of(image: &GroupImage, field: FieldId) -> Self {

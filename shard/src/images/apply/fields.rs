@@ -97,17 +97,19 @@ impl Writer<'_, '_> {
         let Some(record) = images.record(doc)?.filter(|record| self.slots.is_writable(slot_of(&record.id))) else {
             return Ok(PutEffect::Unspecified);
         };
-        new.retain(|id, value| schema.fields.contains_key(id) && !value.is_empty());
+        new.retain(|id, value| schema.fields.contains_key(id) && (computed.replaces || !value.is_empty()));
         let is_filterable = stored::filterable(schema).any(|id| new.contains_key(&id));
         let needed = stored::filterable(schema).filter(|_| is_filterable).chain(new.keys().copied()).chain([input]);
         let old = images.with_values(doc, record, needed)?;
-        if old.values.contains_key(&field) {
+        if old.values.contains_key(&field) && !computed.replaces {
             return Ok(PutEffect::Unchanged);
         }
         if old.versions.get(&input).copied().unwrap_or(0) != computed.input_version {
             return Ok(PutEffect::Unspecified);
         }
-        self.update(&old, version, old.values.clone().into_iter().chain(new).collect());
+        let mut values: Values = old.values.clone().into_iter().chain(new).collect();
+        values.retain(|_, value| !value.is_empty());
+        self.update(&old, version, values);
         Ok(PutEffect::Replaced)
     }
 }

@@ -43,27 +43,40 @@ pub struct ListOptions<'a> {
 impl ImageState {
     /// Returns the next page of a collection. A page may be short although more images follow.
     pub fn list(&self, uid: u64, options: &ListOptions<'_>) -> Result<Page, StateError> {
+        let (snapshot, found) = self.listed(uid, options)?;
+        page(&snapshot, found, options)
+    }
+
+    /// The documents of that page, and one more if there is one.
+    pub(super) fn listed(
+        &self,
+        uid: u64,
+        options: &ListOptions<'_>,
+    ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
         if options.order.is_none() {
             let select = |now: Selecting| options.filter.map(|filter| now.index.select(filter));
             let (snapshot, selection) = self.snapshot_with(uid, options.slots, select)?;
             if let Some(found) = ids_in_order(&snapshot, selection.as_ref(), options)? {
-                return page(&snapshot, found, options);
+                return Ok((snapshot, found));
             }
         }
-        let (snapshot, found) = self.snapshot_with(uid, options.slots, |now| {
+        self.snapshot_with(uid, options.slots, |now| {
             let is_wanted = &|id: &str| id.starts_with(options.id_prefix) && now.wants(id);
             let asked =
                 PageOptions { filter: options.filter, is_wanted, after: options.after, count: options.count + 1 };
             let Some(order) = options.order else { return now.index.page_by_id(asked) };
             let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
             now.index.page(Order { attribute, descending: order.descending }, asked)
-        })?;
-        page(&snapshot, found, options)
+        })
     }
 }
 
 /// Reads the images that were `found`. With one more than requested, more follow.
-fn page(snapshot: &Snapshot, found: Vec<(SortKey, DocId)>, options: &ListOptions<'_>) -> Result<Page, StateError> {
+pub(super) fn page(
+    snapshot: &Snapshot,
+    found: Vec<(SortKey, DocId)>,
+    options: &ListOptions<'_>,
+) -> Result<Page, StateError> {
     let (mut page, mut bytes) = (Page::default(), 0);
     for (sort_key, doc) in found {
         page.more = page.images.len() >= options.count || bytes > PAGE_BYTES;

@@ -11,4 +11,5 @@ pub(super) mod neighbours;
 pub mod recall;
 mod rescoring;
 pub(super) mod scan;
+mod skipped;
 pub(super) mod snapshot;

@@ -40,6 +40,8 @@ pub(crate) struct Scope {
     pub(crate) allowed: Option<Selection>,
     /// But not these. The index does not know of them, and so searches as quickly as without a filter.
     pub(crate) skipped: HashSet<DocId>,
+    /// See `GroupQuery.max_ties`.
+    pub(crate) max_ties: Option<u32>,
 }
 
 /// An image with its exact score.

@@ -76,7 +76,8 @@ impl Ranking<'_> {
             top.push(Neighbour { doc, score, record });
         }
         let of_codes = are_codes.then_some((MAX_ASKED_OF_CODES * accuracy) as usize);
-        let most = of_codes.unwrap_or(usize::MAX).min(MAX_TIED_CANDIDATES);
+        let ties = scope.max_ties.map_or(usize::MAX, |most| most as usize);
+        let most = of_codes.unwrap_or(ties).min(MAX_TIED_CANDIDATES);
         let needs_more = match top.floor() {
             Some(worst) => count < most && next_may_reach.is_some_and(|next| next >= worst.max(least)),
             None => has_lost && last_may_reach.is_some_and(|last| last >= least),

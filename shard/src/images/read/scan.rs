@@ -11,7 +11,7 @@ use crate::images::{DocId, Document, image_count_of, schema_of};
 /// Most documents that one call scans.
 const MAX_SCANNED: usize = 20_000;
 /// A call ends once its documents have this many bytes.
-const MAX_BYTES: usize = 16 << 20;
+pub(super) const MAX_BYTES: usize = 16 << 20;
 
 /// What a job looks for.
 #[derive(Debug, Clone)]
@@ -104,7 +104,7 @@ impl Snapshot {
         all.saturating_sub(image_count_of(collection, field))
     }
 
-    fn lacks(&self, field: FieldId, doc: DocId) -> Result<bool, StateError> {
+    pub(super) fn lacks(&self, field: FieldId, doc: DocId) -> Result<bool, StateError> {
         let has = |field| Ok::<_, StateError>(self.images().value(field, doc)?.is_some());
         Ok(!has(field)? && self.input_of(field).map_or(Ok(true), has)?)
     }

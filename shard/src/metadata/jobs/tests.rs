@@ -140,6 +140,23 @@ fn a_paused_job_counts_its_last_step_and_ends_when_it_is_resumed() {
 }
 
 #[test]
+fn a_failed_job_is_resumed_or_replaced() {
+    let mut c = Cluster::new();
+    let job_id = c.delete().unwrap();
+    let fail = |attempt| Command::FailJob(FailJob { job_id, attempt, failure: "why".into() });
+    let work = c.job(job_id).work.clone();
+    c.run(fail(0)).unwrap();
+    c.finish(job_id, (0, 2047), 0);
+    assert_eq!((c.job(job_id).state(), &*c.job(job_id).failure), (JobState::Failed, "why"));
+    c.set(job_id, JobState::Running).unwrap();
+    c.run(fail(0)).unwrap();
+    assert_eq!((c.job(job_id).state(), &c.job(job_id).work), (JobState::Running, &work), "that failure was late");
+    c.run(fail(1)).unwrap();
+    c.delete().unwrap();
+    assert_eq!(c.job(job_id).state(), JobState::Cancelled);
+}
+
+#[test]
 fn a_background_job_follows_until_its_vector_and_its_model_are_dropped() {
     let mut c = Cluster::new();
     let job = c.add(true).unwrap();

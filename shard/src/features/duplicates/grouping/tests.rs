@@ -4,6 +4,7 @@ use omma_proto::internal::v1::{Match, Matches};
 use proptest::prelude::*;
 
 use super::*;
+use crate::features::duplicates::components::Components;
 
 /// Pictures lie on a line: neighbours are copies, and those a little further apart are other shots.
 fn truth(a: Identity, b: Identity) -> Option<Relation> {
@@ -22,7 +23,8 @@ fn image(id: usize, place: u8, pixels: u64, linked: impl Iterator<Item = u8>) ->
         ..Match::default()
     };
     let mut entry = Entry { id: id.to_string(), identity: [place; 16], ..Entry::default() };
-    (entry.merits.pixels, entry.matches) = (pixels, Matches { matches: linked.map(found).collect() });
+    (entry.merits.pixels, entry.matches) =
+        (pixels, Matches { matches: linked.map(found).collect(), ..Matches::default() });
     entry
 }
 
@@ -96,6 +98,13 @@ proptest! {
         };
         let groups = inserted(&order);
         prop_assert_eq!(&groups, &inserted(&Vec::from_iter(0..places.len())));
+        let entry = |id: usize| image(id, places[id], u64::from(places[id]) * 7 % 11, places[..id].iter().copied());
+        let mut components = Components::default();
+        order.iter().for_each(|id| components.add(&entry(*id)));
+        let in_batches = components.into_batches(1).into_iter().flat_map(|batch| {
+            grouped(batch.ids.iter().map(|id| entry(id.parse().unwrap())).collect())
+        });
+        prop_assert_eq!(&groups, &in_batches.collect());
         for (id, representative) in &groups {
             prop_assert!(groups[representative] == *representative && places[*id].abs_diff(places[*representative]) <= 4);
         }

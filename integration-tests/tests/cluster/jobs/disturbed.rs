@@ -1,0 +1,110 @@
+//! Each kind of job with killed children, a late model and full memory. Only Linux tells of children and memory.
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+use omma_integration_tests::admin;
+use omma_proto::attributes::boolean;
+
+use super::*;
+
+const PAIRS: u64 = 4;
+
+/// Sends a signal to the decoders and comparers of the node.
+fn signal_children(cluster: &Cluster, signal: &str) -> Result<()> {
+    let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.shard_process(0)?.pid().context("no node")?))?;
+    let children: String =
+        threads.flatten().filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok()).collect();
+    // Some may have ended meanwhile.
+    Command::new("sh").args(["-c", &format!("kill -{signal} {children}")]).output()?;
+    Ok(())
+}
+
+async fn fill(cluster: &Cluster, name: &str) -> Result<()> {
+    let mut doomed = image_from_picture("doomed", jpeg(&scene(99), 90)?);
+    doomed.attributes.insert("doomed".into(), boolean(true));
+    cluster.client()?.store(name, [pairs(PAIRS)?, vec![doomed]].concat(), PATIENCE).await.map(drop)
+}
+
+/// Starts a job of each kind: a deletion, a backfill, and finding duplicates.
+async fn start_jobs(omma: &Omma, name: &str) -> Result<[u64; 3]> {
+    Ok([
+        omma.start_deletion(name, filter::exists("doomed")).await?.job_id,
+        omma.add_field(name, sharpness()).await?.job_id,
+        omma.find_duplicates(name).await?.job_id,
+    ])
+}
+
+/// Resumes the jobs that have failed, and describes all that they have made of the collection.
+async fn result(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
+    for job_id in jobs {
+        if settled(omma, job_id).await?.state() == JobState::Failed {
+            omma.resume_job(job_id).await?;
+        }
+        ensure!(done(omma, job_id).await?.skipped_count == 0, "job {job_id} has skipped images");
+    }
+    let images = omma.list_images(name, &Default::default(), "").await?.images;
+    let values: Option<Vec<_>> = images.iter().map(|image| Some((&image.id, image.fields.get("sharpness")?))).collect();
+    let (values, groups) = (values.context("an image lacks the field")?, groups(omma, name).await?);
+    ensure!((values.len(), groups.len()) == (2 * PAIRS as usize, PAIRS as usize), "{name}: {values:?} {groups:?}");
+    Ok(format!("{values:?} {groups:?}"))
+}
+
+async fn with_killed_children(cluster: &Cluster, omma: &Omma) -> Result<String> {
+    // So they cannot finish their tasks before they are killed.
+    signal_children(cluster, "STOP")?;
+    let jobs = start_jobs(omma, "killed").await?;
+    let kill = async |cluster: &Cluster, _| {
+        for job_id in &jobs[1..] {
+            let job = omma.get_job(*job_id).await?;
+            ensure!(job.remaining_count + job.done_count > 0, "it has not begun");
+        }
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        signal_children(cluster, "KILL")?;
+        let log = cluster.shard_process(0)?.log()?;
+        ensure!(["decodes", "compares"].iter().all(|work| log.contains(&format!("{work} pictures was killed"))));
+        Ok(())
+    };
+    cluster.wait_until("children that are killed at work", PATIENCE, kill).await?;
+    result(omma, "killed", jobs).await
+}
+
+async fn with_a_late_model(cluster: &Cluster, omma: &Omma) -> Result<String> {
+    let late = create_with_late_model(cluster, omma, "late").await?;
+    omma.pause_job(late).await?;
+    fill(cluster, "late").await?;
+    let jobs = start_jobs(omma, "late").await?;
+    fails(omma, jobs[2], &format!("omma jobs resume {late}")).await?;
+    omma.resume_job(late).await?;
+    result(omma, "late", jobs).await
+}
+
+async fn with_full_memory(cluster: &Cluster, omma: &Omma) -> Result<String> {
+    cluster.kill(0)?;
+    cluster.shard_process(0)?.start_with(&["--max-memory-mib", "64"])?;
+    cluster.wait_converged(PATIENCE).await?;
+    let jobs @ [deletion, backfill, duplicates] = start_jobs(omma, "full").await?;
+    done(omma, deletion).await?;
+    fails(omma, backfill, "--max-memory-mib").await?;
+    fails(omma, duplicates, "--max-memory-mib").await?;
+    let metrics = admin::metrics(cluster.admin_ports()[0]).await?;
+    ensure!(admin::sum(&metrics, "omma_jobs", &[("state", "failed")]) == Some(2.0));
+    cluster.kill(0)?;
+    cluster.restart(0)?;
+    cluster.wait_converged(PATIENCE).await?;
+    result(omma, "full", jobs).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<()> {
+    let (cluster, omma) = start(ClusterOptions { groups: 2, ..ClusterOptions::single("jobs_disturbed") }).await?;
+    for name in ["undisturbed", "killed", "full"] {
+        omma.create_collection(name, None).await?;
+        fill(&cluster, name).await?;
+    }
+    let expected = result(&omma, "undisturbed", start_jobs(&omma, "undisturbed").await?).await?;
+    assert_eq!(with_killed_children(&cluster, &omma).await?, expected);
+    assert_eq!(with_a_late_model(&cluster, &omma).await?, expected);
+    assert_eq!(with_full_memory(&cluster, &omma).await?, expected);
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! The jobs of the cluster as metrics. Pure.
+
+use omma_common::metrics::Scrape;
+use omma_proto::internal::v1::job_entry::Work;
+use omma_proto::internal::v1::{JobEntry, JobPart};
+use omma_proto::v1::JobState;
+
+use crate::metadata::jobs::may_step;
+
+const KINDS: [&str; 3] = ["backfill", "delete_matching", "find_duplicates"];
+/// Those of jobs that have not ended.
+const STATES: [(JobState, &str); 4] = [
+    (JobState::Running, "running"),
+    (JobState::Waiting, "waiting"),
+    (JobState::Paused, "paused"),
+    (JobState::Failed, "failed"),
+];
+
+fn kind_of(work: &Work) -> &'static str {
+    let [backfill, delete_matching, find_duplicates] = KINDS;
+    match work {
+        Work::Backfill(_) => backfill,
+        Work::DeleteMatching(_) => delete_matching,
+        Work::FindDuplicates(_) => find_duplicates,
+    }
+}
+
+pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
+    for kind in KINDS {
+        let jobs = jobs.iter().filter(|job| job.work.as_ref().map(kind_of) == Some(kind));
+        for (state, name) in STATES {
+            let count = jobs.clone().filter(|job| job.state() == state).count();
+            out.gauge("omma_jobs", "Jobs that have not ended.", &[("kind", kind), ("state", name)], count as f64);
+        }
+        let parts = jobs.filter(|job| may_step(job)).flat_map(|job| &job.parts);
+        let sum = |count: fn(&JobPart) -> u64| parts.clone().fold(0.0, |sum, part| sum + count(part) as f64);
+        let mut gauge = |name, help, value| out.gauge(name, help, &[("kind", kind)], value);
+        gauge(
+            "omma_job_remaining_images",
+            "Images that running jobs have yet to deal with.",
+            sum(|part| part.remaining_count),
+        );
+        gauge(
+            "omma_job_skipped_images",
+            "Images that running and waiting jobs have skipped.",
+            sum(|part| part.skipped_count),
+        );
+        let stalled = parts.clone().map(|part| part.stalled_seconds).fold(0.0, f64::max);
+        gauge("omma_job_stalled_seconds", "Longest time for which a job has tried in vain to make progress.", stalled);
+    }
+}
