@@ -242,6 +242,12 @@ pub struct JobEntry {
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "11")]
     pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Why it has failed, while it is in that state.
+    #[prost(string, tag = "20")]
+    pub failure: ::prost::alloc::string::String,
+    /// How often it was resumed after it had failed.
+    #[prost(uint32, tag = "21")]
+    pub attempt: u32,
     #[prost(oneof = "job_entry::Work", tags = "5, 6, 12")]
     pub work: ::core::option::Option<job_entry::Work>,
 }
@@ -300,6 +306,12 @@ pub struct JobPart {
     /// The document at which a job ends that does not follow further writes; 0: not chosen yet.
     #[prost(uint64, tag = "11")]
     pub last_doc: u64,
+    /// The job has tried again those documents up to this id that earlier jobs have skipped.
+    #[prost(uint64, tag = "12")]
+    pub retry_cursor: u64,
+    /// For how long its steps have failed without any progress.
+    #[prost(double, tag = "13")]
+    pub stalled_seconds: f64,
 }
 impl ::prost::Name for JobPart {
     const NAME: &'static str = "JobPart";
@@ -529,7 +541,7 @@ pub struct MetadataCommand {
     pub request: ::core::option::Option<RequestIdentity>,
     #[prost(
         oneof = "metadata_command::Command",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 40, 23, 24, 25, 26, 27, 28, 29, 41, 30, 31, 32, 33, 34"
     )]
     pub command: ::core::option::Option<metadata_command::Command>,
 }
@@ -599,6 +611,8 @@ pub mod metadata_command {
         SetJobState(super::SetJobState),
         #[prost(message, tag = "29")]
         ReportJob(super::ReportJob),
+        #[prost(message, tag = "41")]
+        FailJob(super::FailJob),
         #[prost(message, tag = "30")]
         StartDuplicates(super::StartDuplicates),
         #[prost(message, tag = "31")]
@@ -875,6 +889,26 @@ impl ::prost::Name for SetJobState {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.SetJobState".into()
+    }
+}
+/// Gives up on a job that makes no progress. No effect unless it may take steps, in this attempt.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailJob {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    #[prost(uint32, tag = "2")]
+    pub attempt: u32,
+    #[prost(string, tag = "3")]
+    pub failure: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FailJob {
+    const NAME: &'static str = "FailJob";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.FailJob".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.FailJob".into()
     }
 }
 /// The leader of a shard group reports a step.
@@ -2310,6 +2344,9 @@ pub struct ComputedValue {
     /// The values of the fields whose input it is.
     #[prost(btree_map = "uint32, bytes", tag = "4")]
     pub dependents: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
+    /// It takes the place of a value that the document has. An empty one removes that.
+    #[prost(bool, tag = "5")]
+    pub replaces: bool,
 }
 impl ::prost::Name for ComputedValue {
     const NAME: &'static str = "ComputedValue";
@@ -2704,6 +2741,9 @@ impl ::prost::Name for DuplicateChange {
 pub struct Matches {
     #[prost(message, repeated, tag = "1")]
     pub matches: ::prost::alloc::vec::Vec<Match>,
+    /// Why there may be more. If it is set, the next job looks at the image again.
+    #[prost(enumeration = "super::super::v1::SkipReason", tag = "2")]
+    pub skip_reason: i32,
 }
 impl ::prost::Name for Matches {
     const NAME: &'static str = "Matches";
@@ -5932,6 +5972,9 @@ pub struct GroupQuery {
     /// Times the usual candidates. Absent: 1.
     #[prost(float, optional, tag = "8")]
     pub accuracy: ::core::option::Option<f32>,
+    /// Most candidates that are read to choose among equal scores by id. Absent: 10,000.
+    #[prost(uint32, optional, tag = "9")]
+    pub max_ties: ::core::option::Option<u32>,
 }
 impl ::prost::Name for GroupQuery {
     const NAME: &'static str = "GroupQuery";
@@ -7021,6 +7064,9 @@ pub struct ListGroupRequest {
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "12")]
     pub client: u64,
+    /// Only the images that a job has skipped.
+    #[prost(message, optional, tag = "13")]
+    pub skipped_by: ::core::option::Option<SkippedBy>,
 }
 impl ::prost::Name for ListGroupRequest {
     const NAME: &'static str = "ListGroupRequest";
@@ -7030,6 +7076,26 @@ impl ::prost::Name for ListGroupRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.ListGroupRequest".into()
+    }
+}
+/// What a shard group must know of a job to tell which images it has skipped.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SkippedBy {
+    /// The field that it gives to images.
+    #[prost(uint32, tag = "1")]
+    pub field_id: u32,
+    /// Its JobPart.cursor, by shard group.
+    #[prost(btree_map = "uint32, uint64", tag = "2")]
+    pub cursors: ::prost::alloc::collections::BTreeMap<u32, u64>,
+}
+impl ::prost::Name for SkippedBy {
+    const NAME: &'static str = "SkippedBy";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.SkippedBy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.SkippedBy".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7052,6 +7118,7 @@ impl ::prost::Name for ListGroupResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListedImage {
+    /// Absent at the end of a page, if this only says how far the group has looked.
     #[prost(message, optional, tag = "1")]
     pub image: ::core::option::Option<GroupImage>,
     /// Orders the images of all groups. Compared byte by byte.

@@ -5523,7 +5523,7 @@ pub struct Job {
     /// Approximate number of images that it has yet to deal with.
     #[prost(uint64, tag = "7")]
     pub remaining_count: u64,
-    /// Images that it cannot deal with. They have no usable thumbnail: put their pictures again.
+    /// Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
     #[prost(uint64, tag = "8")]
     pub skipped_count: u64,
     /// Recent rate; 0 unless the job is running.
@@ -5543,7 +5543,7 @@ pub struct Job {
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Why the latest step failed, if it did. The job tries again.
+    /// Why the job has failed. While it runs: why its latest steps failed, unless the cluster was only busy. It tries again.
     #[prost(string, tag = "13")]
     pub last_error: ::prost::alloc::string::String,
     /// Covers all that the job has done so far.
@@ -5632,6 +5632,71 @@ impl ::prost::Name for GetJobResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.GetJobResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSkippedImagesRequest {
+    #[prost(uint64, tag = "1")]
+    pub job_id: u64,
+    /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer or none, even if more pages follow.
+    #[prost(int32, tag = "2")]
+    pub page_size: i32,
+    /// next_page_token of the previous page.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListSkippedImagesRequest {
+    const NAME: &'static str = "ListSkippedImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListSkippedImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListSkippedImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSkippedImagesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<SkippedImage>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListSkippedImagesResponse {
+    const NAME: &'static str = "ListSkippedImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListSkippedImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListSkippedImagesResponse".into()
+    }
+}
+/// An image that a job cannot deal with.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkippedImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(enumeration = "SkipReason", tag = "2")]
+    #[serde(with = "crate::json::Named::<SkipReason>")]
+    pub reason: i32,
+}
+impl ::prost::Name for SkippedImage {
+    const NAME: &'static str = "SkippedImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.SkippedImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.SkippedImage".into()
     }
 }
 #[derive(schemars::JsonSchema)]
@@ -5807,6 +5872,9 @@ pub enum JobState {
     Done = 4,
     /// By CancelJob, or because its collection or its field is gone.
     Cancelled = 5,
+    /// It has made no progress for too long, and last_error says why. Like a paused job it has not ended: ResumeJob goes on
+    /// with it, and the call that started it replaces it.
+    Failed = 6,
 }
 impl JobState {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -5821,6 +5889,7 @@ impl JobState {
             Self::Waiting => "JOB_STATE_WAITING",
             Self::Done => "JOB_STATE_DONE",
             Self::Cancelled => "JOB_STATE_CANCELLED",
+            Self::Failed => "JOB_STATE_FAILED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -5832,6 +5901,45 @@ impl JobState {
             "JOB_STATE_WAITING" => Some(Self::Waiting),
             "JOB_STATE_DONE" => Some(Self::Done),
             "JOB_STATE_CANCELLED" => Some(Self::Cancelled),
+            "JOB_STATE_FAILED" => Some(Self::Failed),
+            _ => None,
+        }
+    }
+}
+/// Why a job has skipped an image.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SkipReason {
+    Unspecified = 0,
+    /// Put its picture again. Until then, only identical images are found as its duplicates.
+    NoThumbnail = 1,
+    /// It lacks the field whose index names the candidates for duplicates.
+    NoEmbedding = 2,
+    /// The field cannot be computed from what is stored. For duplicates: its thumbnail and that of a candidate cannot be compared.
+    Unusable = 3,
+}
+impl SkipReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SKIP_REASON_UNSPECIFIED",
+            Self::NoThumbnail => "SKIP_REASON_NO_THUMBNAIL",
+            Self::NoEmbedding => "SKIP_REASON_NO_EMBEDDING",
+            Self::Unusable => "SKIP_REASON_UNUSABLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SKIP_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "SKIP_REASON_NO_THUMBNAIL" => Some(Self::NoThumbnail),
+            "SKIP_REASON_NO_EMBEDDING" => Some(Self::NoEmbedding),
+            "SKIP_REASON_UNUSABLE" => Some(Self::Unusable),
             _ => None,
         }
     }
@@ -5849,7 +5957,7 @@ pub mod job_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Shows and controls long work. AddField, DeleteMatchingImages and FindDuplicates start jobs. The cluster runs them at a
-    /// lower priority than requests, and goes on with them after any failure or move.
+    /// lower priority than requests, and goes on with them after the failure of a node or a move.
     #[derive(Debug, Clone)]
     pub struct JobServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5976,6 +6084,31 @@ pub mod job_service_client {
             req.extensions_mut().insert(GrpcMethod::new("omma.v1.JobService", "GetJob"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them.
+        pub async fn list_skipped_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSkippedImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSkippedImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.JobService/ListSkippedImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.JobService", "ListSkippedImages"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if
         /// the job is done or cancelled. Only admins control backfills.
         pub async fn pause_job(
@@ -6002,7 +6135,8 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("omma.v1.JobService", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
-        /// Resumes a job where it was paused. Here, as in PauseJob and CancelJob, a repeated request returns the job as it is now.
+        /// Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request
+        /// returns the job as it is now.
         pub async fn resume_job(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeJobRequest>,
@@ -6081,6 +6215,14 @@ pub mod job_service_server {
             &self,
             request: tonic::Request<super::GetJobRequest>,
         ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
+        /// Lists the images that a job has skipped and that are still so, ordered by id. It needs the right to read them.
+        async fn list_skipped_images(
+            &self,
+            request: tonic::Request<super::ListSkippedImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSkippedImagesResponse>,
+            tonic::Status,
+        >;
         /// Pauses a job until ResumeJob. Each shard group finishes its step first, which takes about two seconds. JOB_ENDED if
         /// the job is done or cancelled. Only admins control backfills.
         async fn pause_job(
@@ -6090,7 +6232,8 @@ pub mod job_service_server {
             tonic::Response<super::PauseJobResponse>,
             tonic::Status,
         >;
-        /// Resumes a job where it was paused. Here, as in PauseJob and CancelJob, a repeated request returns the job as it is now.
+        /// Resumes a job where it was paused, or where it has failed. Here, as in PauseJob and CancelJob, a repeated request
+        /// returns the job as it is now.
         async fn resume_job(
             &self,
             request: tonic::Request<super::ResumeJobRequest>,
@@ -6108,7 +6251,7 @@ pub mod job_service_server {
         >;
     }
     /// Shows and controls long work. AddField, DeleteMatchingImages and FindDuplicates start jobs. The cluster runs them at a
-    /// lower priority than requests, and goes on with them after any failure or move.
+    /// lower priority than requests, and goes on with them after the failure of a node or a move.
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
         inner: Arc<T>,
@@ -6258,6 +6401,52 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetJobSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.JobService/ListSkippedImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSkippedImagesSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ListSkippedImagesRequest>
+                    for ListSkippedImagesSvc<T> {
+                        type Response = super::ListSkippedImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSkippedImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::list_skipped_images(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSkippedImagesSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
