@@ -19,9 +19,9 @@ impl Backoff {
         Self { ceiling: first, most }
     }
 
-    /// For calls within a cluster: 10 ms to 200 ms, well below the time of an election.
+    /// For calls within a cluster: 10 ms to 100 ms, well below the time of an election.
     pub fn in_cluster() -> Self {
-        Self::new(Duration::from_millis(10), Duration::from_millis(200))
+        Self::new(Duration::from_millis(10), Duration::from_millis(100))
     }
 
     /// The next delay.

@@ -11,6 +11,7 @@ use omma_common::tls::args::PeerTlsArgs;
 
 use crate::disk_space::DiskSpace;
 use crate::group::RaftTimings;
+use crate::group::timings::DEFAULT_ELECTION_MILLIS;
 use crate::images::{ImagesConfig, RecordCache};
 use crate::memory::{MIN_MEMORY_MIB, Memory, MemoryShares};
 use crate::runtime::cores;
@@ -44,9 +45,9 @@ pub struct ShardArgs {
     /// Failure zone of this node. The replicas of a group are spread over zones.
     #[arg(long, env = "OMMA_ZONE", default_value = "")]
     pub zone: String,
-    /// Election timeout in milliseconds: followers elect a new leader after at most this much silence, and writes resume
-    /// within twice this time. Raise it on slow networks. All nodes need the same value.
-    #[arg(long, env = "OMMA_ELECTION_TIMEOUT", default_value_t = 1_000, value_name = "MILLISECONDS",
+    /// Election timeout in milliseconds: followers elect a new leader after this much silence, and writes resume
+    /// moments later. Raise it on slow networks. All nodes need the same value.
+    #[arg(long, env = "OMMA_ELECTION_TIMEOUT", default_value_t = DEFAULT_ELECTION_MILLIS, value_name = "MILLISECONDS",
           value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub election_timeout: u64,
     /// Replace a node that has not been heard from for this many seconds, if another node can take its replicas; 0 for

@@ -1,7 +1,7 @@
 //! Counts elections under load without any fault. They are the cost of a short election timeout. Run with
 //! `cargo test --workspace --test nightly elections -- --ignored --nocapture`.
 //!
-//! `OMMA_ELECTION_TIMEOUT` is passed on to the nodes.
+//! `OMMA_ELECTION_TIMEOUT` is passed on to the nodes. `OMMA_MINUTES` is the duration; the default is 1.
 
 use std::time::Duration;
 
@@ -13,8 +13,6 @@ use omma_integration_tests::vectors::seed;
 use omma_proto::v1::GetClusterStatusResponse;
 
 const COLLECTION: &str = "elections";
-/// Duration of the load.
-const WATCH: Duration = Duration::from_secs(60);
 
 fn terms(status: &GetClusterStatusResponse) -> u64 {
     status.groups.iter().map(|g| g.term).sum()
@@ -23,6 +21,7 @@ fn terms(status: &GetClusterStatusResponse) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes a minute; measures"]
 async fn leaders_stay_while_nobody_dies() -> Result<()> {
+    let watch = Duration::from_mins(std::env::var("OMMA_MINUTES").map_or(Ok(1), |minutes| minutes.parse())?);
     let cluster = Cluster::start(ClusterOptions::named("elections")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(8)).await?;
@@ -30,8 +29,8 @@ async fn leaders_stay_while_nobody_dies() -> Result<()> {
         IngestOptions { collection: COLLECTION.to_owned(), dimension: 8, writers: 8, seed: seed("elections") };
     let ingest = Ingest::begin(&client, &writers);
     let (before, count) = (terms(&cluster.status().await?), ingest.count());
-    tokio::time::sleep(WATCH).await;
+    tokio::time::sleep(watch).await;
     let (after, done) = (terms(&cluster.status().await?), ingest.count() - count);
-    note!("{} elections of 4 groups in {WATCH:.0?} of load ({done} writes), with nobody harmed", after - before);
+    note!("{} elections of 4 groups in {watch:.0?} of load ({done} writes), with nobody harmed", after - before);
     ingest.finish().await.map(drop)
 }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! cargo build --workspace --bins
-//! OMMA_KILLS=25 cargo test --workspace --test nightly leader_kills -- --ignored --nocapture
+//! OMMA_KILLS=50 cargo test --workspace --test nightly leader_kills -- --ignored --nocapture
 //! ```
 
 use std::io::Write;
@@ -32,8 +32,8 @@ const COLLECTION: &str = "kills";
 const DIMENSION: usize = 32;
 const GROUPS: u32 = 3;
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The default of the longest time without a leader after which a replica starts an election.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+/// Writes pause for less than this after nine of ten kills.
+const PROMISED_PAUSE: Duration = Duration::from_secs(1);
 
 /// Counts of the searches at level ANY.
 #[derive(Debug, Default)]
@@ -108,7 +108,7 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "some seconds for each kill; see the file's head"]
 async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
-    let kills: u64 = std::env::var("OMMA_KILLS").ok().and_then(|v| v.parse().ok()).unwrap_or(10);
+    let kills: u64 = std::env::var("OMMA_KILLS").ok().and_then(|v| v.parse().ok()).unwrap_or(50);
     let seed = seed("leader_kills");
     let cluster = Cluster::start(ClusterOptions::named("leader_kills")).await?;
     let client = cluster.client()?;
@@ -137,13 +137,11 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
     cluster.wait_converged(PATIENCE * 2).await?;
 
     gaps.sort();
-    let multiple = |d: Duration| d.as_secs_f64() / ELECTION_TIMEOUT.as_secs_f64();
     let (median, worst) = (percentile(&gaps, 50), percentile(&gaps, 100));
     let (answered, failed) = (counts.answered.load(Ordering::Relaxed), counts.failed.load(Ordering::Relaxed));
     note!(
-        "{kills} kills of a leader: writes resumed after {median:.2?} (median; {:.2} election timeouts), {:.2?} (90 %), \
+        "{kills} kills of a leader: writes resumed after {median:.2?} (median), {:.2?} (90 %), \
          {worst:.2?} (longest)",
-        multiple(median),
         percentile(&gaps, 90),
     );
     let longest = Duration::from_micros(counts.longest_micros.load(Ordering::Relaxed));
@@ -158,5 +156,6 @@ async fn writes_resume_after_the_leader_is_killed() -> Result<()> {
     let path = target_folder()?.join("leader-kills.jsonl");
     writeln!(std::fs::OpenOptions::new().create(true).append(true).open(path)?, "{line}")?;
     ensure!(failed == 0, "{failed} of {} searches at level ANY failed", answered + failed);
+    ensure!(percentile(&gaps, 89) < PROMISED_PAUSE, "writes paused for {gaps:.2?}");
     Ok(())
 }

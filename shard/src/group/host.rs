@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::error::GroupError;
+use super::failover::{LeaderContact, watch_leader};
 use super::lease::Lease;
 use super::network::Network;
 use super::peers::{AddressBook, Peers};
@@ -118,6 +119,8 @@ impl GroupHost {
         let (timings, disk_space) = (self.timings.clone(), self.disk_space.clone());
         tokio::spawn(purge_log(group, raft.clone(), state.clone(), self.log.log.clone(), sending, timings, disk_space));
         tokio::spawn(tick_unless_alone(raft.clone()));
+        let leader_contact = LeaderContact::now();
+        tokio::spawn(watch_leader(raft.clone(), log.clone(), leader_contact.clone(), self.timings.clone()));
         Ok(Replica(Arc::new(Inner {
             group,
             proposals: Proposals::start(raft.clone(), self.timings.heartbeat * 2),
@@ -126,10 +129,11 @@ impl GroupHost {
             state,
             peers: self.peers.clone(),
             lease,
+            leader_contact,
             snapshot_lock: Default::default(),
             votes_from,
             caught_up: Default::default(),
-            max_election_time: self.timings.election_max * 2,
+            max_election_time: self.timings.election_max * 3,
         })))
     }
 

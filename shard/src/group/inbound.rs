@@ -70,6 +70,7 @@ impl RaftService for RaftApi {
     async fn append(&self, request: Request<AppendRequest>) -> RpcResult<AppendResponse> {
         let request = request.into_inner();
         let replica = self.0.find(request.group_id, request.to)?;
+        replica.0.leader_contact.renew();
         let answer = replica.0.raft.append_entries(self.0.read_append(request)?).await;
         Ok(Response::new(wire::append_response(&answer.map_err(|_| GroupError::stopped(replica.group()))?)))
     }
@@ -89,7 +90,9 @@ impl RaftService for RaftApi {
             let later = requests.scan((), move |(), request| {
                 future::ready(request.ok().filter(|r| r.group_id == group).and_then(|r| host.read_append(r).ok()))
             });
-            let answers = replica.0.raft.stream_append(stream::iter([first]).chain(later).boxed());
+            let contact = replica.0.leader_contact.clone();
+            let requests = stream::iter([first]).chain(later).inspect(move |_| contact.renew());
+            let answers = replica.0.raft.stream_append(requests.boxed());
             let answers = answers.map(move |answer| match answer {
                 Ok(answer) => Ok(wire::append_response(&answer)),
                 Err(_) => Err(Status::from(GroupError::stopped(group))),

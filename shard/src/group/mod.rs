@@ -3,11 +3,13 @@
 //!
 //! The rest of the node uses [`host`] and [`replica`], with [`error`] and [`timings`]. A write is proposed by
 //! [`proposals`]; once it is committed, [`state_machine_adapter`] applies it to a [`state_machine::StateMachine`].
-//! [`barrier`] and [`lease`] make reads fresh. [`storage`] presents [`crate::log`] to openraft. [`network`] sends to
+//! [`barrier`] and [`lease`] make reads fresh, and [`failover`] replaces a silent leader.
+//! [`storage`] presents [`crate::log`] to openraft. [`network`] sends to
 //! [`peers`], [`snapshot`] transfers snapshots, and [`wire`] converts what is sent and stored.
 
 mod barrier;
 pub mod error;
+mod failover;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 pub mod host;

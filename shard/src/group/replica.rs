@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::error::GroupError;
+use super::failover::LeaderContact;
 use super::lease::Lease;
 use super::peers::Peers;
 use super::proposals::Proposals;
@@ -40,6 +41,7 @@ pub(super) struct Inner {
     pub(super) peers: Arc<Peers>,
     pub(super) proposals: Proposals,
     pub(super) lease: Arc<Lease>,
+    pub(super) leader_contact: LeaderContact,
     /// Held while a snapshot is received.
     pub(super) snapshot_lock: Mutex<()>,
     /// From when on it may vote.
@@ -148,7 +150,7 @@ impl Replica {
 
     /// Call this before a shutdown. If this replica leads, the voter with the longest log takes over; among equals, the one
     /// heard from last. Only the metadata leader knows whether its graph is ready, and any leader is better than none. This
-    /// takes at most about two election timeouts. If it fails, the others elect a leader once this replica is gone.
+    /// takes at most about three election timeouts. If it fails, the others elect a leader once this replica is gone.
     pub async fn hand_over(&self) {
         let best = {
             let metrics = self.metrics();

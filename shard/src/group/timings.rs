@@ -9,12 +9,10 @@ use openraft::SnapshotPolicy;
 pub struct RaftTimings {
     /// Time between two heartbeats of a leader.
     pub heartbeat: Duration,
-    /// Shortest silence after which a replica stands for election. Each replica draws a new time before each election, so
-    /// that two candidates do not split the votes forever.
+    /// Shortest time before a failed election is repeated; also the time limit for the answer to a request for a vote. Each replica
+    /// draws a new time before each election, so that two candidates do not split the votes forever.
     pub election_min: Duration,
-    /// Longest such silence; also how long a leader may serve reads without hearing from a majority. Followers wait for the
-    /// end of that lease before their own silence counts. So a lost leader is replaced after `election_max` plus between
-    /// `election_min` and `election_max`.
+    /// Longest such time. It is also the leader's lease: the silence after which its followers elect another one.
     pub election_max: Duration,
     /// Entries after which a replica flushes its state and may purge its log.
     pub snapshot_every: u64,
@@ -26,10 +24,12 @@ pub struct RaftTimings {
 
 impl Default for RaftTimings {
     fn default() -> Self {
-        Self::with_election_timeout(Duration::from_millis(1000))
+        Self::with_election_timeout(Duration::from_millis(DEFAULT_ELECTION_MILLIS))
     }
 }
 
+/// The longest election timeout with which writes resume within a second of a leader's death.
+pub(crate) const DEFAULT_ELECTION_MILLIS: u64 = 700;
 /// Most entries per append message. The log's reader limits their bytes.
 const MAX_ENTRIES_PER_MESSAGE: u64 = 512;
 /// Time limit for sending and installing a snapshot of any size. A transfer that stalls is aborted long before.
@@ -42,10 +42,8 @@ impl RaftTimings {
     pub fn with_election_timeout(longest: Duration) -> Self {
         Self {
             // Also the time limit for a heartbeat's answer.
-            heartbeat: (longest / 10).min(Duration::from_millis(100)),
-            // Most of the gap after a leader's death is this random wait of the replica with the longest log: no other can
-            // be elected.
-            election_min: longest / 4,
+            heartbeat: (longest / 7).min(Duration::from_millis(100)),
+            election_min: longest / 2,
             election_max: longest,
             snapshot_every: 5_000,
             keep_logs: 4_000,
