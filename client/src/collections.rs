@@ -29,6 +29,8 @@ pub struct CollectionOptions {
     pub picture_url: String,
     /// Attribute with the time at which an image expires; may be empty. See `Collection.expiry_attribute`.
     pub expiry_attribute: String,
+    /// The tenant that is charged with it; empty for the usual one. See `CreateCollectionRequest.tenant`.
+    pub tenant: String,
 }
 
 /// Settings of a collection to change. Absent ones stay as they are.
@@ -42,6 +44,8 @@ pub struct CollectionChanges {
     pub keep_gps: bool,
     /// Name of the field that searches use unless they name others.
     pub default_field: Option<String>,
+    /// Hands it to another tenant, which only an admin of all collections may do.
+    pub tenant: Option<String>,
 }
 
 impl Omma {
@@ -70,6 +74,7 @@ impl Omma {
             keep_gps: options.keep_gps,
             picture_url: options.picture_url,
             expiry_attribute: options.expiry_attribute,
+            tenant: options.tenant,
         };
         let send = |request| async move { self.collections().create_collection(request).await };
         let response = self.call("CreateCollection", request, send).await?;
@@ -101,13 +106,14 @@ impl Omma {
 
     /// Changes settings of a collection.
     pub async fn update_collection(&self, name: &str, changes: CollectionChanges) -> Result<Collection, ClientError> {
-        let CollectionChanges { expiry_attribute, picture_url, keep_gps, default_field } = changes;
+        let CollectionChanges { expiry_attribute, picture_url, keep_gps, default_field, tenant } = changes;
         let request = UpdateCollectionRequest {
             collection: name.to_owned(),
             expiry_attribute,
             picture_url,
             keep_gps,
             default_field,
+            tenant,
             request_id: new_request_id(),
         };
         let send = |request| async move { self.collections().update_collection(request).await };

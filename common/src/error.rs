@@ -62,8 +62,8 @@ reasons! {
     CollectionExists = "COLLECTION_EXISTS", AlreadyExists, None;
     /// The name belongs to a collection that is still being deleted.
     CollectionDeleting = "COLLECTION_DELETING", Aborted, Some(200);
-    /// The cluster has the maximum number of collections, aliases, models or projections.
-    TooManyCollections = "TOO_MANY_COLLECTIONS", ResourceExhausted, None;
+    /// The tenant, the collection or the cluster has as much of something as it may. Metadata: `limit_name`, `limit`.
+    QuotaExceeded = "QUOTA_EXCEEDED", FailedPrecondition, None;
     /// The collection has an alias, which must be switched to another one or deleted first. Metadata: `alias`.
     CollectionInUse = "COLLECTION_IN_USE", FailedPrecondition, None;
     /// The alias does not exist.
@@ -94,8 +94,6 @@ reasons! {
     SubscriptionNotFound = "SUBSCRIPTION_NOT_FOUND", NotFound, None;
     /// The collection has a subscription of this name.
     SubscriptionExists = "SUBSCRIPTION_EXISTS", AlreadyExists, None;
-    /// The collection or the cluster has no room for another subscription.
-    TooManySubscriptions = "TOO_MANY_SUBSCRIPTIONS", ResourceExhausted, None;
     /// The job does not exist, or ended long ago.
     JobNotFound = "JOB_NOT_FOUND", NotFound, None;
     /// The job is done or cancelled.

@@ -100,15 +100,38 @@ impl Drop for QuotaGuard {
     }
 }
 
+/// A semaphore for each client, so that its work only waits for its own.
+#[derive(Debug)]
+pub struct ClientSemaphores {
+    each: u32,
+    /// Those of the clients that hold permits or wait.
+    clients: Mutex<HashMap<u64, Arc<Semaphore>>>,
+}
+
+impl ClientSemaphores {
+    /// Gives each client this many permits.
+    pub fn new(each: u32) -> Self {
+        Self { each, clients: Mutex::default() }
+    }
+
+    /// Waits for `count` permits, or for all if there are fewer. The caller bounds how many tasks wait, and how long.
+    pub async fn acquire(&self, client: u64, count: usize) -> Option<OwnedSemaphorePermit> {
+        let own = {
+            let mut clients = self.clients.lock();
+            clients.retain(|_, permits| Arc::strong_count(permits) > 1);
+            clients.entry(client).or_insert_with(|| Arc::new(Semaphore::new(self.each as usize))).clone()
+        };
+        // It is never closed, so that waiting does not fail.
+        own.acquire_many_owned(count.min(self.each as usize) as u32).await.ok()
+    }
+}
+
 /// A semaphore with a queue. A client holds at most half of the permits, and its other work waits without blocking other
 /// clients.
 #[derive(Debug)]
 pub struct FairSemaphore {
     permits: Arc<Semaphore>,
-    /// Most permits of one client.
-    each: usize,
-    /// The permits of clients that hold some or wait.
-    clients: Mutex<HashMap<u64, Arc<Semaphore>>>,
+    clients: ClientSemaphores,
     /// Tasks that wait.
     queue: Arc<FairQuota>,
 }
@@ -121,8 +144,7 @@ impl FairSemaphore {
     pub fn new(permits: usize, queue_limit: usize) -> Self {
         Self {
             permits: Arc::new(Semaphore::new(permits)),
-            each: (permits / 2).max(1),
-            clients: Mutex::default(),
+            clients: ClientSemaphores::new((permits as u32 / 2).max(1)),
             queue: FairQuota::new(queue_limit),
         }
     }
@@ -130,20 +152,13 @@ impl FairSemaphore {
     /// Waits for a permit; `None` if the client has its share of the queue. Dropping the future leaves the queue.
     pub async fn acquire(&self, client: u64) -> Option<Permits> {
         let _waits = self.queue.take(client, 1)?;
-        // These semaphores are never closed, so that waiting does not fail.
-        let own = self.permits_of(client).acquire_owned().await.ok()?;
+        let own = self.clients.acquire(client, 1).await?;
         Some([own, self.permits.clone().acquire_owned().await.ok()?])
     }
 
     /// Number of waiting tasks, and its limit.
     pub fn waiting(&self) -> (usize, usize) {
         (self.queue.used(), self.queue.total())
-    }
-
-    fn permits_of(&self, client: u64) -> Arc<Semaphore> {
-        let mut clients = self.clients.lock();
-        clients.retain(|_, permits| Arc::strong_count(permits) > 1);
-        clients.entry(client).or_insert_with(|| Arc::new(Semaphore::new(self.each))).clone()
     }
 }
 

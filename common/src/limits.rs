@@ -30,7 +30,11 @@ pub const MAX_BOXES: usize = 16;
 pub const MAX_REGIONS: usize = 24;
 /// Most models of a cluster.
 pub const MAX_MODELS: usize = 32;
-/// Most jobs of a cluster that have not ended.
+/// Most subscriptions of a cluster.
+pub const MAX_CLUSTER_SUBSCRIPTIONS: usize = 10_000;
+/// Most fields of a cluster that follow writes in the background. The job of each never ends.
+pub const MAX_BACKGROUND_FIELDS: usize = 512;
+/// Most other jobs of a cluster that have not ended.
 pub const MAX_JOBS: usize = 256;
 /// Most of them that delete by filter. Each keeps its filter in the metadata.
 pub const MAX_DELETION_JOBS: usize = 64;

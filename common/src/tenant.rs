@@ -2,9 +2,10 @@
 
 use omma_proto::internal::v1::CollectionEntry;
 
-/// The tenant that is charged for a collection.
+/// The tenant for which work on a collection waits in queues. A collection without one counts as a tenant of its own there.
 pub fn of(entry: &CollectionEntry) -> &str {
-    entry.collection.as_ref().map_or("", |collection| &collection.name)
+    let Some(collection) = &entry.collection else { return "" };
+    if collection.tenant.is_empty() { &collection.name } else { &collection.tenant }
 }
 
 /// The number by which queues know a tenant. It is the same in all processes.

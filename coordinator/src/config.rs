@@ -1,18 +1,21 @@
 //! Flags of a coordinator, which are its configuration.
 
+mod quotas;
+
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
 use omma_common::admin::Probes;
 use omma_common::limits::{
-    DEFAULT_DEADLINE_SECONDS, DEFAULT_MAX_PICTURE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_COLLECTIONS,
-    MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS, MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
+    DEFAULT_DEADLINE_SECONDS, DEFAULT_MAX_PICTURE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K,
+    MAX_LIST_STRINGS, MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
 };
 use omma_common::rpc::InProcess;
 use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
+use self::quotas::QuotaArgs;
 use crate::access::JwtConfig;
 
 /// Smallest limit of a message's bytes. Clients send pictures of the default size, and a message that is too large would end
@@ -151,10 +154,9 @@ pub struct Limits {
     /// Most strings in the lists of one image's attributes, all lists together.
     #[arg(long, value_name = "STRINGS", default_value_t = MAX_LIST_STRINGS, value_parser = within(0, MAX_LIST_STRINGS))]
     pub max_list_strings: usize,
-    /// Most collections in the cluster. Beyond this number none can be created.
-    #[arg(long, value_name = "COLLECTIONS", default_value_t = MAX_COLLECTIONS,
-          value_parser = within(1, MAX_COLLECTIONS))]
-    pub max_collections: usize,
+    /// What all tenants may have together.
+    #[command(flatten)]
+    pub quotas: QuotaArgs,
     /// Most images of one ingest stream that are unanswered at once.
     #[arg(long, value_name = "IMAGES", default_value_t = 64, value_parser = at_least(1_usize))]
     pub ingest_window: usize,
@@ -166,7 +168,8 @@ pub struct Limits {
     #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = at_least(MIN_REQUEST_MEMORY_MIB))]
     pub request_memory_mib: usize,
     /// Most requests served at once, over all connections. A stream counts as one. One client gets at most half. A
-    /// client is one key or token, or without these one address (for IPv6 its first 64 bits).
+    /// client is one tenant, or a key or token that names none, or without these
+    /// one address (for IPv6 its first 64 bits).
     #[arg(long, value_name = "REQUESTS", default_value_t = 1024, value_parser = at_least(1_usize))]
     pub max_requests: usize,
     /// Longest time from a request's first byte to the start of its answer, in seconds. Once the request has arrived,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::QuotaGuard;
+use omma_common::fair::{ClientSemaphores, FairSemaphore, QuotaGuard};
 use omma_common::shutdown::Shutdown;
 use omma_proto::RpcStatus;
 use prost::Message;
@@ -19,6 +19,8 @@ use crate::scatter::event_poll::EventPoll;
 use crate::scatter::hedge::HedgeDelay;
 use crate::scatter::vacancies::VacancyCache;
 
+const MAX_WAITING_TO_LEARN: usize = 64;
+
 /// The state shared by all requests.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
@@ -30,6 +32,10 @@ pub(crate) struct Coordinator {
     pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
     pub(crate) clients: Arc<ClientLimits>,
+    /// A request that learns takes a core for seconds, and hundreds of megabytes. So clients take turns.
+    pub(crate) learning: FairSemaphore,
+    /// Each client stores the weights of one request at a time.
+    pub(crate) new_projections: ClientSemaphores,
     pub(crate) shutdown: Shutdown,
     pub(crate) access: Access,
 }
@@ -44,6 +50,8 @@ impl Coordinator {
             events: EventPoll::default(),
             limits,
             clients: ClientLimits::new(&limits),
+            learning: FairSemaphore::new(1, MAX_WAITING_TO_LEARN),
+            new_projections: ClientSemaphores::new(1),
             shutdown,
             access,
         }

@@ -1,5 +1,20 @@
 //! Counters and histograms of a coordinator.
 
+use std::collections::BTreeSet;
+
+use omma_common::limits::MAX_COLLECTIONS;
+use parking_lot::Mutex;
+
+/// Counts a request that has ended. An issuer of tokens may invent any number of tenants, so the later ones count as none.
+pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
+    static KNOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let has_series = |tenant: &&str| {
+        let mut known = KNOWN.lock();
+        known.contains(*tenant) || known.len() < MAX_COLLECTIONS && known.insert((*tenant).to_owned())
+    };
+    TENANT_REQUESTS.with(&[tenant.filter(has_series).unwrap_or_default(), outcome]).inc();
+}
+
 omma_common::metrics! {
     /// By resource: requests, memory.
     REFUSED: Counters = Counters::of(
@@ -7,6 +22,12 @@ omma_common::metrics! {
         "Requests refused because their client had its share of the requests that are served at once, or of the memory for them.",
         "queue",
         &["requests", "memory"],
+    );
+    /// See [`count_request`].
+    TENANT_REQUESTS: Counters = Counters::new(
+        "omma_tenant_requests_total",
+        "Requests by the tenant that their credentials name, and by outcome: OK, or Omma's reason.",
+        &["tenant", "outcome"],
     );
     /// Calls to a second replica because the first one was slow.
     HEDGES: Counter =

@@ -76,7 +76,12 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         })
         .map_response(move |answer| transport_errors::explain(answer, max_bytes));
     let http = http.zip(http_security).map(|(listener, security)| {
-        let gateway = Gateway::new(layers.service(routes.clone()), max_bytes, coordinator.clients.clone());
+        let gateway = Gateway::new(
+            layers.service(routes.clone()),
+            max_bytes,
+            coordinator.clients.clone(),
+            coordinator.access.clone(),
+        );
         let connections = ConnectionLimits { max_connections: connections.max_connections.div_ceil(4), ..connections };
         // For programs on this machine.
         let local =

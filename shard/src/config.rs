@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use omma_common::admin::Probes;
-use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::rpc::InProcess;
 use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::PeerTlsArgs;
@@ -114,6 +114,9 @@ pub struct ShardArgs {
     /// it stops writing checkpoints; with a quarter, it stops all writes until there is space. 0 turns the checks off.
     #[arg(long, env = "OMMA_MIN_FREE_DISK", default_value_t = 512, value_name = "MIB")]
     pub min_free_disk: u64,
+    /// Limits of each tenant.
+    #[command(flatten)]
+    pub tenants: TenantArgs,
     /// TLS between nodes.
     #[command(flatten)]
     pub peer_tls: PeerTlsArgs,
@@ -127,6 +130,25 @@ pub struct ShardArgs {
     /// How pictures are encoded.
     #[command(flatten)]
     pub encoder: EncoderArgs,
+}
+
+/// Flags that limit each tenant.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct TenantArgs {
+    /// Share of this node's memory and disk that is kept for small tenants, if there are several tenants. Once no more is
+    /// free, those that have over a quarter of what is free can store nothing new.
+    #[arg(long, default_value_t = 15, value_name = "PERCENT", value_parser = clap::value_parser!(u64).range(0..=100))]
+    pub tenant_reserve_percent: u64,
+    /// Most memory of one tenant's indexes on this node, in MiB; no quota if left out.
+    #[arg(long, value_name = "MIB")]
+    pub max_tenant_memory_mib: Option<u64>,
+    /// Most disk space of one tenant's images and events on this node, in MiB; no quota if left out.
+    #[arg(long, value_name = "MIB")]
+    pub max_tenant_disk_mib: Option<u64>,
+    /// Most events that one put may cause in one shard group. Other writes of the group wait while they are stored.
+    #[arg(long, default_value_t = 10_000, value_name = "EVENTS",
+          value_parser = clap::value_parser!(u32).range(MAX_SUBSCRIPTIONS as i64..))]
+    pub max_put_events: u32,
 }
 
 /// Flags of the encoder.

@@ -6,6 +6,7 @@
 
 #![deny(unsafe_code)]
 
+mod accounts;
 mod api;
 mod broken;
 mod config;

@@ -5,7 +5,7 @@ omma_common::metrics! {
         "omma_shard_refused_total",
         "Requests refused because a queue, or the disk, was full.",
         "queue",
-        &["encoder", "proposals", "reads", "answers", "unindexed", "disk"],
+        &["encoder", "proposals", "reads", "answers", "unindexed", "disk", "tenant"],
     );
     FSYNC_SECONDS: Histogram =
         Histogram::new("omma_log_fsync_seconds", "Writing and syncing one batch of the Raft log.", SECONDS);

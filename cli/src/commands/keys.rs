@@ -25,13 +25,20 @@ pub(crate) enum KeysCommand {
         /// Days until the key expires; never if left out.
         #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u64).range(1..=36_500))]
         days: Option<u64>,
+        /// The tenant whose key it is. All keys of a tenant share one account, and so do the collections that they create.
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
     },
 }
 
 pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliError> {
-    let KeysCommand::New { id, roles, collections, days } = command;
+    let KeysCommand::New { id, roles, collections, days, tenant } = command;
     let expires = days.map(|days| SystemTime::now() + Duration::from_hours(24 * days));
-    let made = new_key(&id, &roles, &collections, expires).map_err(|e| CliError::Usage(e.to_string()))?;
+    let made = new_key(&id, &roles, &collections, expires).and_then(|key| match &tenant {
+        Some(tenant) => key.of_tenant(tenant),
+        None => Ok(key),
+    });
+    let made = made.map_err(|e| CliError::Usage(e.to_string()))?;
     let text = || {
         format!(
             "The key, for its owner only; it cannot be shown again:\n  {}\n\nAdd this line to the file of --api-keys; \

@@ -79,6 +79,8 @@ class CollectionInfo:
     """Attribute with the time at which an image expires. Empty if images do not expire."""
     quantization: Quantization | None
     """The precision of the embeddings in the search index; None for the server's default."""
+    tenant: str = ""
+    """Who is charged with the collection. Empty if it was created without credentials."""
     memory_bytes: int | None = field(default=None, compare=False)
     """Approximate memory of its indexes, ids and attributes, for one replica of each shard group; None where `images` is."""
 
@@ -99,6 +101,7 @@ class CollectionInfo:
             picture_url=c.picture_url,
             expiry_attribute=c.expiry_attribute,
             quantization=next((name for name, number in QUANTIZATIONS.items() if number == c.quantization), None),
+            tenant=c.tenant,
             memory_bytes=c.memory_bytes if c.HasField("memory_bytes") else None,
         )
 

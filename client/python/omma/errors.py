@@ -78,7 +78,6 @@ _ADVICE = {
     "DISK_FULL": "free space on the server's disk",
     "OUTCOME_UNKNOWN": "try again",
     "DEADLINE_EXCEEDED": "allow more time with connect(timeout=…); a write may still take effect",
-    "TOO_MANY_COLLECTIONS": "delete one first",
     "DATA_LOSS": "see the server's log",
     "INTERNAL": "see the server's log",
     "UNIMPLEMENTED": "the server does not know this call: is it an Omma server of the same version?",
@@ -198,6 +197,7 @@ class PreconditionError(OmmaError):
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `FIELD_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
+    - `QUOTA_EXCEEDED`: the tenant or the cluster has as much of something as it may. The message names the limit.
     - `UNUSABLE_MODEL`: a node cannot run the model, or has too little memory for it.
     - `JOB_ENDED`: the job is done or cancelled.
     - `JOB_FAILED`: the job that was waited for has made no progress for too long. `Jobs.resume` starts it again.
@@ -237,8 +237,6 @@ class OverloadedError(OmmaError):
     - `DISK_FULL`: the disks of the server are nearly full.
     - `MEMORY_FULL`: the memory of a node is nearly full.
     - `MESSAGE_TOO_LARGE`: the request has too many bytes.
-    - `TOO_MANY_COLLECTIONS`: the server has the maximum number of collections, of aliases or of models.
-    - `TOO_MANY_SUBSCRIPTIONS`: the collection or the cluster has no room for another one.
     """
 
 

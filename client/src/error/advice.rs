@@ -37,7 +37,6 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
         Reason::BackupExpired => "begin the backup of the group again",
         Reason::OutcomeUnknown => "repeat it with the same request id",
         Reason::DeadlineExceeded => "allow more time; a write may still take effect",
-        Reason::TooManyCollections => "delete one first",
         Reason::DataLoss | Reason::Internal => "see the nodes' logs",
         _ => return None,
     })

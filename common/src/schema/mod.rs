@@ -113,6 +113,7 @@ pub fn differences(actual: &Collection, wanted: &Collection) -> Vec<String> {
             fields: _,
             name: _,
             uid: _,
+            tenant: _,
             vector_space: _,
             default_field: _,
             create_time: _,

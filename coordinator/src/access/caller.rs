@@ -66,6 +66,11 @@ impl Collections {
     }
 }
 
+/// Checks the name of a tenant in credentials.
+pub(super) fn parse_tenant(name: &str) -> Result<String, String> {
+    check_collection_name(name).map(|()| name.to_owned()).map_err(|problem| format!("the tenant {name:?} {problem}"))
+}
+
 /// An authenticated caller, or one where credentials are not required.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Caller {
@@ -73,18 +78,20 @@ pub(crate) struct Caller {
     pub(crate) name: Option<String>,
     pub(crate) roles: BTreeSet<Role>,
     pub(crate) collections: Collections,
+    /// All callers of one tenant are one client.
+    pub(crate) tenant: Option<String>,
 }
 
 impl Caller {
     /// A caller where credentials are not required.
     pub(crate) fn unrestricted() -> Self {
         let roles = [Role::Read, Role::Write, Role::Admin].into();
-        Self { name: None, roles, collections: Collections::All }
+        Self { name: None, roles, collections: Collections::All, tenant: None }
     }
 
     /// The caller of a method that needs no credentials. It has no other rights.
     pub(crate) fn without_rights() -> Self {
-        Self { name: None, roles: BTreeSet::new(), collections: Collections::Named(BTreeSet::new()) }
+        Self { name: None, roles: BTreeSet::new(), collections: Collections::Named(BTreeSet::new()), tenant: None }
     }
 
     /// A hash of the caller's name and of `context`, which is the same in all coordinators.
@@ -92,6 +99,20 @@ impl Caller {
         let name = self.name.as_deref().unwrap_or_default();
         let hash = blake3::Hasher::new().update(name.as_bytes()).update(b"\0").update(context.as_bytes()).finalize();
         hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
+
+    /// Whether the caller's roles hold for the whole cluster.
+    pub(crate) fn has_all_collections(&self) -> bool {
+        self.collections == Collections::All
+    }
+
+    /// The tenant of a collection that this caller creates without choosing one; empty without credentials.
+    pub(crate) fn tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
+        match (&self.tenant, &self.collections) {
+            (Some(tenant), _) => tenant,
+            (None, Collections::Named(names)) => names.first().map_or(collection, String::as_str),
+            (None, Collections::All) => self.name.as_ref().map_or("", |_| collection),
+        }
     }
 
     pub(crate) fn check_role(&self, role: Role) -> Result<(), ApiError> {
@@ -127,7 +148,7 @@ impl Caller {
             Scope::Collection(name) | Scope::CollectionOrAlias(name) | Scope::Pinned(name, _) => {
                 self.authorise_collection(name, name)
             }
-            Scope::Cluster if self.collections == Collections::All => Ok(()),
+            Scope::Cluster if self.has_all_collections() => Ok(()),
             Scope::Cluster => {
                 let text = "this call is about the whole cluster, and these credentials are for some collections only";
                 Err(ApiError::new(Reason::PermissionDenied, text))
@@ -138,12 +159,15 @@ impl Caller {
     }
 }
 
-/// A client: a hash of the caller's name, or of its network if credentials are not required.
+/// A client: a hash of the caller's tenant, or else of its name, or of its network if credentials are not required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct ClientId(pub(crate) u64);
 
 impl ClientId {
     pub(crate) fn of(caller: &Caller, address: Option<SocketAddr>) -> Self {
+        if let Some(tenant) = &caller.tenant {
+            return Self(omma_common::tenant::id(tenant));
+        }
         let network = address.filter(|_| caller.name.is_none()).map(|address| client_network(address.ip()));
         let mut hasher = DefaultHasher::new();
         (&caller.name, network).hash(&mut hasher);
@@ -163,6 +187,8 @@ mod tests {
         let at = |text: &str| Some(text.parse().unwrap());
         assert_eq!(ClientId::of(&named("a"), at("1.1.1.1:1")), ClientId::of(&named("a"), at("2.2.2.2:2")));
         assert_ne!(ClientId::of(&named("a"), None), ClientId::of(&named("b"), None));
+        let of_acme = |name| ClientId::of(&Caller { tenant: Some("acme".into()), ..named(name) }, None);
+        assert_eq!(of_acme("a"), of_acme("b"));
         let unrestricted = Caller::unrestricted();
         assert_eq!(ClientId::of(&unrestricted, at("1.1.1.1:1")), ClientId::of(&unrestricted, at("1.1.1.1:2")));
         assert_ne!(ClientId::of(&unrestricted, at("1.1.1.1:1")), ClientId::of(&unrestricted, at("1.1.1.2:1")));
@@ -170,7 +196,7 @@ mod tests {
 
     fn caller(collections: &[&str]) -> Caller {
         let collections = Collections::parse(collections.iter().copied()).unwrap();
-        Caller { name: Some("key:a".into()), roles: [Role::Read].into(), collections }
+        Caller { name: Some("key:a".into()), roles: [Role::Read].into(), collections, tenant: None }
     }
 
     #[test]

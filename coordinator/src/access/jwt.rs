@@ -11,7 +11,7 @@ use quick_cache::sync::Cache;
 use serde::Deserialize;
 
 use super::AccessError;
-use super::caller::{Caller, Collections};
+use super::caller::{Caller, Collections, parse_tenant};
 
 mod signatures;
 
@@ -66,6 +66,7 @@ struct Claims {
     omma_roles: Vec<String>,
     #[serde(default)]
     omma_collections: Vec<String>,
+    omma_tenant: Option<String>,
 }
 
 impl JwtConfig {
@@ -154,7 +155,8 @@ impl Tokens {
         // The list may also have roles of other services.
         let roles: BTreeSet<_> = claims.omma_roles.iter().filter_map(|role| role.parse().ok()).collect();
         let collections = Collections::parse(claims.omma_collections.iter().map(String::as_str))?;
-        let caller = Caller { name: Some(format!("jwt:{}", claims.sub)), roles, collections };
+        let tenant = claims.omma_tenant.as_deref().map(parse_tenant).transpose()?;
+        let caller = Caller { name: Some(format!("jwt:{}", claims.sub)), roles, collections, tenant };
         self.checked.insert(digest, (caller.clone(), (claims.exp as u64).saturating_add(LEEWAY)));
         Ok(caller)
     }

@@ -5,8 +5,8 @@
 //! call.
 //!
 //! ```text
-//! # id   hash           roles       collections  expires
-//! alice  sha256:4f0c…   read,write  photos,shop  2027-06-30T00:00:00Z
+//! # id   hash           roles       collections  expires               tenant, if any
+//! alice  sha256:4f0c…   read,write  photos,shop  2027-06-30T00:00:00Z  acme
 //! ops    sha256:99a1…   admin       *            never
 //! ```
 //!
@@ -23,7 +23,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use super::AccessError;
-use super::caller::{Caller, Collections, Role};
+use super::caller::{Caller, Collections, Role, parse_tenant};
 
 const PREFIX: &str = "omma.";
 const HASH_PREFIX: &str = "sha256:";
@@ -42,6 +42,16 @@ pub struct NewKey {
     pub line: String,
 }
 
+impl NewKey {
+    /// Lets a key that has no tenant yet belong to this one.
+    ///
+    /// # Errors
+    /// If the name is invalid.
+    pub fn of_tenant(self, tenant: &str) -> Result<Self, InvalidKey> {
+        Ok(Self { line: format!("{} {}", self.line, parse_tenant(tenant).map_err(InvalidKey)?), ..self })
+    }
+}
+
 /// Makes a key for `id`, with an optional expiry. `collections` are names, or `*` alone.
 ///
 /// # Errors
@@ -58,7 +68,7 @@ pub fn new_key(
     let expires =
         expires.map_or_else(|| "never".to_owned(), |time| humantime::format_rfc3339_seconds(time).to_string());
     let columns: [&str; 5] = [id, &hash(&key), &roles.join(","), &collections.join(","), &expires];
-    entry(columns).map_err(InvalidKey)?;
+    entry(&columns).map_err(InvalidKey)?;
     Ok(NewKey { key, line: columns.join(" ") })
 }
 
@@ -100,9 +110,8 @@ impl Keys {
         for (i, line) in text.lines().enumerate() {
             let columns: Vec<&str> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
             if !columns.is_empty() {
-                let columns = columns.try_into().map_err(|_| "it does not have five columns".to_owned());
-                entries.push(columns.and_then(entry).map_err(|problem| {
-                    format!("line {}: {problem}; a line is ID sha256:HASH ROLES COLLECTIONS EXPIRES", i + 1)
+                entries.push(entry(&columns).map_err(|problem| {
+                    format!("line {}: {problem}; a line is ID sha256:HASH ROLES COLLECTIONS EXPIRES [TENANT]", i + 1)
                 })?);
             }
         }
@@ -121,7 +130,11 @@ impl Keys {
     }
 }
 
-fn entry([id, hash, roles, collections, expires]: [&str; 5]) -> Result<Entry, String> {
+fn entry(columns: &[&str]) -> Result<Entry, String> {
+    let Some((&[id, hash, roles, collections, expires], tenant @ ([] | [_]))) = columns.split_first_chunk() else {
+        return Err("it does not have five or six columns".to_owned());
+    };
+    let tenant = tenant.first().copied().map(parse_tenant).transpose()?;
     check_collection_name(id).map_err(|problem| format!("the id {id:?} {problem}"))?;
     let hash = hash.to_lowercase();
     let is_hex = |hex: &str| hex.len() == 64 && hex.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -134,7 +147,7 @@ fn entry([id, hash, roles, collections, expires]: [&str; 5]) -> Result<Entry, St
         "never" => None,
         time => Some(humantime::parse_rfc3339(time).map_err(|e| format!("{time:?} is not a valid time: {e}"))?),
     };
-    let caller = Caller { name: Some(format!("key:{id}")), roles, collections };
+    let caller = Caller { name: Some(format!("key:{id}")), roles, collections, tenant };
     Ok(Entry { id: id.to_owned(), hash, expires, caller })
 }
 
@@ -204,7 +217,7 @@ mod tests {
         for short in [1, 2, 3, 4] {
             assert!(Keys::parse(&columns[..short].join(" ")).is_err());
         }
-        assert!(Keys::parse(&format!("{good} more")).is_err());
+        assert!(["A", "acme more"].iter().all(|rest| Keys::parse(&format!("{good} {rest}")).is_err()));
     }
 
     #[test]

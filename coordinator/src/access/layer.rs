@@ -15,6 +15,7 @@ use super::Access;
 use super::audit::audit_refused;
 use super::caller::{Caller, ClientId, Role};
 use super::limits::{ClientLimits, RequestMemory, reserving};
+use crate::metrics::count_request;
 
 /// The health check has nothing confidential, and the probes of an orchestrator have no credentials.
 const OPEN: &str = "/grpc.health.v1.Health/Check";
@@ -71,7 +72,8 @@ impl AdmissionLayer {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::of(&caller, address);
-        let permit = Arc::new(self.limits.admit(client).await?);
+        let count = |refusal: &ApiError| count_request(caller.tenant.as_deref(), refusal.reason.name());
+        let permit = Arc::new(self.limits.admit(client).await.inspect_err(count)?);
         let memory = RequestMemory::new(&self.limits, client);
         request.extensions_mut().insert(Admitted { caller, client, memory: memory.clone(), permit });
         Ok(memory)

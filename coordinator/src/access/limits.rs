@@ -58,7 +58,9 @@ impl ClientLimits {
         if let Ok(_delayed) = self.delayed.try_acquire() {
             tokio::time::sleep(self.refusals.delay(client, RefusalCost::UNREAD, tokio::time::Instant::now())).await;
         }
-        let text = format!("{used} of {total} requests are being served, and this client already has its share");
+        let text = format!(
+            "{used} of {total} requests are being served, and this client already has its share (--max-requests)"
+        );
         Err(ApiError::new(Reason::Overloaded, text).with_limit("max-requests", total))
     }
 }
@@ -89,11 +91,7 @@ impl RequestMemory {
         if bytes <= MIN_COUNTED_BYTES || reserved.guard.grow(bytes) {
             return Ok(());
         }
-        REFUSED.with(&["memory"]).inc();
-        let mib = reserved.guard.total() >> 20;
-        let text =
-            format!("all requests share {mib} MiB of memory, and this client already has its share: send less at once");
-        Err(ApiError::new(Reason::Overloaded, text).with_limit("request-memory-mib", mib))
+        Err(out_of_memory(reserved.guard.total()))
     }
 
     fn reserve_message(&self, bytes: usize) -> Result<(), ApiError> {
@@ -104,6 +102,15 @@ impl RequestMemory {
         }
         Ok(())
     }
+}
+
+/// Refuses a client that has its share of the `total` bytes for requests.
+pub(crate) fn out_of_memory(total: usize) -> ApiError {
+    REFUSED.with(&["memory"]).inc();
+    let mib = total >> 20;
+    let text =
+        format!("this client has its share of the {mib} MiB for requests (--request-memory-mib): send less at once");
+    ApiError::new(Reason::Overloaded, text).with_limit("request-memory-mib", mib)
 }
 
 /// Reserves memory for each message of a request body as soon as its length is known.

@@ -24,7 +24,7 @@ pub use caller::Role;
 pub(crate) use caller::{Caller, ClientId};
 pub use jwt::JwtConfig;
 pub(crate) use layer::{AdmissionLayer, Admitted};
-pub(crate) use limits::{ClientLimits, RequestMemory};
+pub(crate) use limits::{ClientLimits, RequestMemory, out_of_memory};
 pub(crate) use refusals::RefusalCost;
 pub(crate) use scope::Scope;
 

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 use http_body_util::BodyExt;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::QuotaGuard;
+use omma_common::fair::{ClientSemaphores, QuotaGuard};
 use omma_common::serve::ConnectInfo;
 use parking_lot::Mutex;
 use prost::Message;
@@ -22,7 +22,8 @@ use tower::util::BoxCloneSyncService;
 use super::failure::RestError;
 use super::form::{self, Form};
 use super::request::RestRequest;
-use crate::access::{Caller, ClientId, ClientLimits};
+use crate::access::{Access, Caller, ClientId, ClientLimits, out_of_memory};
+use crate::context::compute;
 
 /// The services of the gRPC port, with the same layers.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
@@ -30,18 +31,24 @@ type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<Grpc
 /// Headers that are passed on: the credentials and the trace.
 const PASSED_ON: [&str; 3] = ["authorization", "traceparent", "tracestate"];
 
+/// A body up to this size is parsed at once.
+const SMALL_BODY_BYTES: usize = 32 << 10;
+
 /// Turns HTTP requests into RPCs.
 #[derive(Debug, Clone)]
 pub(crate) struct Gateway {
     services: Services,
     limits: Arc<ClientLimits>,
+    access: Access,
+    /// Each client has one large body parsed at a time.
+    parsers: Arc<ClientSemaphores>,
     /// Most bytes of a body, or of a line of one that is a stream.
     pub(super) max_bytes: usize,
 }
 
 impl Gateway {
     /// `max_bytes` is the limit of a message. Bodies reserve memory from `limits` until they are complete.
-    pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<ClientLimits>) -> Self
+    pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<ClientLimits>, access: Access) -> Self
     where
         S: tower::Service<http::Request<GrpcBody>, Response = http::Response<GrpcBody>, Error = Infallible>,
         S: Clone + Send + Sync + 'static,
@@ -49,7 +56,13 @@ impl Gateway {
     {
         // Base64 takes four characters for three bytes.
         let max_bytes = max_bytes / 3 * 4;
-        Self { services: BoxCloneSyncService::new(services), limits, max_bytes }
+        Self {
+            services: BoxCloneSyncService::new(services),
+            limits,
+            access,
+            parsers: Arc::new(ClientSemaphores::new(1)),
+            max_bytes,
+        }
     }
 
     pub(super) fn too_large(&self, what: &str) -> ApiError {
@@ -57,38 +70,59 @@ impl Gateway {
         ApiError::new(Reason::MessageTooLarge, text).with_limit("body bytes", self.max_bytes)
     }
 
-    /// Takes `bytes` of the memory for the requests of the client at this connection.
-    pub(super) fn reserve(&self, connection: Option<&ConnectInfo>, bytes: usize) -> Result<QuotaGuard, ApiError> {
-        let client = ClientId::of(&Caller::unrestricted(), connection.map(|connection| connection.address));
-        let overloaded = || ApiError::new(Reason::Overloaded, "too many requests arrive at once");
-        self.limits.memory.take(client.0, bytes).ok_or_else(overloaded)
+    /// The sender of a request that has been authorised. Behind a proxy, all tenants have the same address.
+    pub(super) fn client(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
+        let caller = self.access.caller(headers).unwrap_or_else(|_| Arc::new(Caller::without_rights()));
+        ClientId::of(&caller, connection.map(|connection| connection.address))
     }
 
-    /// Reads a whole body into the request.
-    async fn read(
+    /// Takes `bytes` of the memory for requests.
+    pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
+        self.limits.memory.take(client.0, bytes).ok_or_else(|| out_of_memory(self.limits.memory.total()))
+    }
+
+    /// Runs `parse`, which reads so many `bytes`. A large text would hold up all other requests of an async worker.
+    pub(super) async fn parse<T: Send + 'static>(
         &self,
-        request: &mut RestRequest,
+        client: ClientId,
+        bytes: usize,
+        parse: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        if bytes <= SMALL_BODY_BYTES {
+            return Ok(parse());
+        }
+        let turn = self.parsers.acquire(client.0, 1).await;
+        Ok(compute(move || (parse(), turn)).await?.0)
+    }
+
+    /// Reads a whole body into the request, and lets `make` build the message.
+    async fn read<Req: Send + 'static>(
+        &self,
+        mut request: RestRequest,
         mut body: Body,
         connection: Option<&ConnectInfo>,
-    ) -> Result<(), ApiError> {
+        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> Result<Req, ApiError> {
+        let client = self.client(&request.headers, connection);
         let boundary = form::boundary(&request.headers)?;
         // A form is copied once while it is taken apart.
         let copies = if boundary.is_some() { 2 } else { 1 };
-        let (mut memory, mut whole) = (self.reserve(connection, 0)?, BytesMut::new());
+        let (mut memory, mut whole) = (self.limits.memory.guard(client.0), BytesMut::new());
         while let Some(data) = next_piece(&mut body).await? {
             if whole.len() + data.len() > self.max_bytes {
                 return Err(self.too_large("the body"));
             }
             if !memory.grow(data.len() * copies) {
-                return Err(ApiError::new(Reason::Overloaded, "too many requests arrive at once"));
+                return Err(out_of_memory(memory.total()));
             }
             whole.extend_from_slice(&data);
         }
+        let bytes = whole.len();
         match boundary {
             Some(boundary) => request.form = Some(Form::parse(whole.freeze(), boundary).await?),
             None => request.body = whole.freeze(),
         }
-        Ok(())
+        self.parse(client, bytes, move || (make(&request), memory)).await?.0
     }
 
     /// Makes an RPC with a stream of messages in both directions. `messages` is polled only after the caller has been
@@ -142,15 +176,12 @@ impl Call {
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Send + Sync + 'static,
     {
-        let Self { gateway, rpc, connection, mut rest_request, body } = self;
+        let Self { gateway, rpc, connection, rest_request, body } = self;
         let (headers, services, client) = (rest_request.headers.clone(), gateway.services.clone(), connection.clone());
         let problem = Arc::new(Mutex::new(None));
         let noted = problem.clone();
         let message = stream::once(async move {
-            let made = match gateway.read(&mut rest_request, body, client.as_ref()).await {
-                Ok(()) => make(&rest_request),
-                Err(error) => Err(error),
-            };
+            let made = gateway.read(rest_request, body, client.as_ref(), make).await;
             made.map_err(|error| *noted.lock() = Some(error)).ok()
         });
         let request = grpc_request(message.filter_map(std::future::ready), &headers, connection);

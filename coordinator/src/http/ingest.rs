@@ -9,7 +9,6 @@ use futures::{StreamExt, stream};
 use omma_common::error::ApiError;
 use omma_common::fair::QuotaGuard;
 use omma_common::ids::check_request_id;
-use omma_common::serve::ConnectInfo;
 use omma_proto::json::Failure;
 use omma_proto::v1 as pb;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -23,11 +22,12 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::failure::RestError;
 use super::images::NewImage;
 use super::response::Answer;
+use crate::access::ClientId;
 
 /// The lines of a body, each with its number.
 struct Lines {
     gateway: Gateway,
-    connection: Option<ConnectInfo>,
+    client: ClientId,
     body: Body,
     /// What has arrived and has no line end yet.
     rest: BytesMut,
@@ -101,7 +101,7 @@ impl Lines {
                 Some(_) if searched > self.gateway.max_bytes => return Err(self.gateway.too_large("a line")),
                 Some(data) => {
                     self.memory = None;
-                    self.memory = Some(self.gateway.reserve(self.connection.as_ref(), searched + data.len())?);
+                    self.memory = Some(self.gateway.reserve(self.client, searched + data.len())?);
                     self.rest.extend_from_slice(&data);
                 }
             }
@@ -111,29 +111,37 @@ impl Lines {
     /// The next image. Lines that are none are answered here; an error of the body ends the stream.
     async fn next_image(&mut self) -> Option<pb::IngestImagesRequest> {
         loop {
-            let line = match self.next_line().await {
-                Ok(line) => line?,
+            let parsed = match self.next_line().await.transpose()? {
+                Ok(line) => self.gateway.parse(self.client, line.len(), move || image_of(&line)).await,
+                Err(error) => Err(error),
+            };
+            let image = match parsed {
+                Ok(image) => image,
                 Err(error) => {
                     let _ = self.errors.send(IngestResult::failed(error)).await;
                     return None;
                 }
             };
-            let image = serde_json::from_slice::<NewImage>(&line)
-                .map_err(|e| ApiError::field("line", format!("is not valid JSON for an image: {e}")))
-                .and_then(|image| image.message(""));
-            let error = match image {
+            let (id, error) = match image {
                 Ok(image) => {
                     let (sequence, image) = (self.number, Some(image));
                     let request_id = request_id_of_line(&self.common.request_id, sequence);
                     return Some(pb::IngestImagesRequest { sequence, image, request_id, ..self.common.clone() });
                 }
-                Err(error) => IngestResult::failed(error),
+                Err((id, error)) => (id, IngestResult::failed(error)),
             };
             // Fails if nobody reads the answers any more.
-            let LineId { id } = serde_json::from_slice(&line).unwrap_or_default();
             self.errors.send(IngestResult { line: Some(self.number), id: Some(id), ..error }).await.ok()?;
         }
     }
+}
+
+/// Parses a line. An error comes with the id, if that can be read.
+fn image_of(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
+    serde_json::from_slice::<NewImage>(line)
+        .map_err(|e| ApiError::field("line", format!("is not valid JSON for an image: {e}")))
+        .and_then(|image| image.message(""))
+        .map_err(|error| (serde_json::from_slice::<LineId>(line).unwrap_or_default().id, error))
 }
 
 /// Each line is a write of its own, and has the same request id whenever the body is sent again.
@@ -156,7 +164,7 @@ async fn serve(call: Call) -> Answer {
     let (errors, refused) = mpsc::channel(16);
     let lines = Lines {
         gateway: gateway.clone(),
-        connection: connection.clone(),
+        client: gateway.client(&rest_request.headers, connection.as_ref()),
         body,
         rest: BytesMut::new(),
         memory: None,

@@ -49,9 +49,11 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
         }
     });
     let limits = ClientLimits::new(&Default::default());
-    let services = AdmissionLayer { access, limits: limits.clone(), roles_of: |path| CALLS.roles(path) }.layer(service);
+    let services =
+        AdmissionLayer { access: access.clone(), limits: limits.clone(), roles_of: |path| CALLS.roles(path) }
+            .layer(service);
     let page_config = PageConfig { endpoint: String::new(), maps: watch::channel(None).1 };
-    (router(&CALLS.routes, &Gateway::new(services, 1 << 20, limits), page_config), arrived)
+    (router(&CALLS.routes, &Gateway::new(services, 1 << 20, limits, access), page_config), arrived)
 }
 
 /// A request to a route, without its body. `query` has parameters of the query string.

@@ -56,6 +56,7 @@ mod sharpness;
 mod slots;
 mod storms;
 mod subscriptions;
+mod tenants;
 mod thousand_pictures;
 mod traces;
 mod waiting_readers;

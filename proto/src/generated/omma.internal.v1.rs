@@ -730,6 +730,8 @@ pub struct UpdateCollection {
     /// False changes nothing.
     #[prost(bool, tag = "5")]
     pub keep_gps: bool,
+    #[prost(string, optional, tag = "6")]
+    pub tenant: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for UpdateCollection {
     const NAME: &'static str = "UpdateCollection";
@@ -1342,7 +1344,6 @@ pub enum MetadataRefusal {
     CollectionExists = 1,
     CollectionNotFound = 2,
     CollectionDeleting = 3,
-    TooManyCollections = 4,
     ClusterExists = 5,
     NoCluster = 6,
     Invalid = 7,
@@ -1357,7 +1358,6 @@ pub enum MetadataRefusal {
     /// The collection has an alias.
     HasAlias = 15,
     AliasNotFound = 16,
-    TooManyAliases = 17,
     /// Another request had the same request id.
     RequestIdReused = 18,
     ModelNotFound = 19,
@@ -1370,7 +1370,6 @@ pub enum MetadataRefusal {
     TooManyFields = 26,
     JobNotFound = 27,
     JobEnded = 28,
-    TooManyJobs = 29,
     /// A projection or a subscription needs the field.
     FieldNeeded = 30,
     TooManyProjections = 31,
@@ -1389,7 +1388,6 @@ impl MetadataRefusal {
             Self::CollectionExists => "METADATA_REFUSAL_COLLECTION_EXISTS",
             Self::CollectionNotFound => "METADATA_REFUSAL_COLLECTION_NOT_FOUND",
             Self::CollectionDeleting => "METADATA_REFUSAL_COLLECTION_DELETING",
-            Self::TooManyCollections => "METADATA_REFUSAL_TOO_MANY_COLLECTIONS",
             Self::ClusterExists => "METADATA_REFUSAL_CLUSTER_EXISTS",
             Self::NoCluster => "METADATA_REFUSAL_NO_CLUSTER",
             Self::Invalid => "METADATA_REFUSAL_INVALID",
@@ -1401,7 +1399,6 @@ impl MetadataRefusal {
             Self::IsAlias => "METADATA_REFUSAL_IS_ALIAS",
             Self::HasAlias => "METADATA_REFUSAL_HAS_ALIAS",
             Self::AliasNotFound => "METADATA_REFUSAL_ALIAS_NOT_FOUND",
-            Self::TooManyAliases => "METADATA_REFUSAL_TOO_MANY_ALIASES",
             Self::RequestIdReused => "METADATA_REFUSAL_REQUEST_ID_REUSED",
             Self::ModelNotFound => "METADATA_REFUSAL_MODEL_NOT_FOUND",
             Self::ModelExists => "METADATA_REFUSAL_MODEL_EXISTS",
@@ -1413,7 +1410,6 @@ impl MetadataRefusal {
             Self::TooManyFields => "METADATA_REFUSAL_TOO_MANY_FIELDS",
             Self::JobNotFound => "METADATA_REFUSAL_JOB_NOT_FOUND",
             Self::JobEnded => "METADATA_REFUSAL_JOB_ENDED",
-            Self::TooManyJobs => "METADATA_REFUSAL_TOO_MANY_JOBS",
             Self::FieldNeeded => "METADATA_REFUSAL_FIELD_NEEDED",
             Self::TooManyProjections => "METADATA_REFUSAL_TOO_MANY_PROJECTIONS",
             Self::SubscriptionExists => "METADATA_REFUSAL_SUBSCRIPTION_EXISTS",
@@ -1428,7 +1424,6 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_COLLECTION_EXISTS" => Some(Self::CollectionExists),
             "METADATA_REFUSAL_COLLECTION_NOT_FOUND" => Some(Self::CollectionNotFound),
             "METADATA_REFUSAL_COLLECTION_DELETING" => Some(Self::CollectionDeleting),
-            "METADATA_REFUSAL_TOO_MANY_COLLECTIONS" => Some(Self::TooManyCollections),
             "METADATA_REFUSAL_CLUSTER_EXISTS" => Some(Self::ClusterExists),
             "METADATA_REFUSAL_NO_CLUSTER" => Some(Self::NoCluster),
             "METADATA_REFUSAL_INVALID" => Some(Self::Invalid),
@@ -1440,7 +1435,6 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_IS_ALIAS" => Some(Self::IsAlias),
             "METADATA_REFUSAL_HAS_ALIAS" => Some(Self::HasAlias),
             "METADATA_REFUSAL_ALIAS_NOT_FOUND" => Some(Self::AliasNotFound),
-            "METADATA_REFUSAL_TOO_MANY_ALIASES" => Some(Self::TooManyAliases),
             "METADATA_REFUSAL_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
             "METADATA_REFUSAL_MODEL_NOT_FOUND" => Some(Self::ModelNotFound),
             "METADATA_REFUSAL_MODEL_EXISTS" => Some(Self::ModelExists),
@@ -1452,7 +1446,6 @@ impl MetadataRefusal {
             "METADATA_REFUSAL_TOO_MANY_FIELDS" => Some(Self::TooManyFields),
             "METADATA_REFUSAL_JOB_NOT_FOUND" => Some(Self::JobNotFound),
             "METADATA_REFUSAL_JOB_ENDED" => Some(Self::JobEnded),
-            "METADATA_REFUSAL_TOO_MANY_JOBS" => Some(Self::TooManyJobs),
             "METADATA_REFUSAL_FIELD_NEEDED" => Some(Self::FieldNeeded),
             "METADATA_REFUSAL_TOO_MANY_PROJECTIONS" => Some(Self::TooManyProjections),
             "METADATA_REFUSAL_SUBSCRIPTION_EXISTS" => Some(Self::SubscriptionExists),
@@ -1507,6 +1500,9 @@ pub struct StoredCollection {
     /// As digest, of its events.
     #[prost(bytes = "bytes", tag = "8")]
     pub events_digest: ::prost::bytes::Bytes,
+    /// Size of its events, with their keys.
+    #[prost(uint64, tag = "9")]
+    pub event_bytes: u64,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -2969,6 +2965,14 @@ impl ::prost::Name for LeaderHint {
 pub struct ProposeMetadataRequest {
     #[prost(message, optional, tag = "1")]
     pub command: ::core::option::Option<MetadataCommand>,
+    /// Set by coordinators. The command then waits for the turn of its client, and fails with QUOTA_EXCEEDED beyond these limits.
+    #[prost(message, optional, tag = "2")]
+    pub quotas: ::core::option::Option<Quotas>,
+    #[prost(fixed64, tag = "3")]
+    pub client: u64,
+    /// With quotas: only says what the outcome would be.
+    #[prost(bool, tag = "4")]
+    pub dry_run: bool,
 }
 impl ::prost::Name for ProposeMetadataRequest {
     const NAME: &'static str = "ProposeMetadataRequest";
@@ -2978,6 +2982,39 @@ impl ::prost::Name for ProposeMetadataRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.ProposeMetadataRequest".into()
+    }
+}
+/// The most that the collections of all tenants may have together. A tenant gets half of what the others leave.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Quotas {
+    #[prost(uint64, tag = "1")]
+    pub collections: u64,
+    #[prost(uint64, tag = "2")]
+    pub aliases: u64,
+    /// Those that have not ended, without those of background fields.
+    #[prost(uint64, tag = "3")]
+    pub jobs: u64,
+    #[prost(uint64, tag = "4")]
+    pub deletions: u64,
+    #[prost(uint64, tag = "5")]
+    pub background_fields: u64,
+    #[prost(uint64, tag = "6")]
+    pub projections: u64,
+    #[prost(uint64, tag = "7")]
+    pub projection_mib: u64,
+    #[prost(uint64, tag = "8")]
+    pub subscriptions: u64,
+    #[prost(uint64, tag = "9")]
+    pub subscription_mib: u64,
+}
+impl ::prost::Name for Quotas {
+    const NAME: &'static str = "Quotas";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Quotas".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Quotas".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6358,6 +6395,9 @@ impl ::prost::Name for SubscriptionKey {
 pub struct StoreModelFileRequest {
     #[prost(message, optional, tag = "1")]
     pub part: ::core::option::Option<super::super::v1::UploadModelFileRequest>,
+    /// For the weights of a projection: the client who is charged with the file until a field has it.
+    #[prost(fixed64, optional, tag = "2")]
+    pub client: ::core::option::Option<u64>,
 }
 impl ::prost::Name for StoreModelFileRequest {
     const NAME: &'static str = "StoreModelFileRequest";
@@ -7432,6 +7472,12 @@ pub struct GetDigestsResponse {
     /// The same of its memory. Then no group with a replica on it accepts new images.
     #[prost(bool, tag = "3")]
     pub memory_nearly_full: bool,
+    /// The tenants that may store no more on the node, by their names.
+    #[prost(btree_map = "string, message", tag = "4")]
+    pub overdrafts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Overdraft,
+    >,
 }
 impl ::prost::Name for GetDigestsResponse {
     const NAME: &'static str = "GetDigestsResponse";
@@ -7441,6 +7487,39 @@ impl ::prost::Name for GetDigestsResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.GetDigestsResponse".into()
+    }
+}
+/// Why a tenant may store no more on a node.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Overdraft {
+    /// Otherwise it is about the disk.
+    #[prost(bool, tag = "1")]
+    pub of_memory: bool,
+    #[prost(uint64, tag = "2")]
+    pub used_bytes: u64,
+    #[prost(oneof = "overdraft::Limit", tags = "3, 4")]
+    pub limit: ::core::option::Option<overdraft::Limit>,
+}
+/// Nested message and enum types in `Overdraft`.
+pub mod overdraft {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Limit {
+        /// The tenant has reached its quota.
+        #[prost(uint64, tag = "3")]
+        QuotaMib(u64),
+        /// Only this reserve for smaller tenants is left.
+        #[prost(uint64, tag = "4")]
+        ReservePercent(u64),
+    }
+}
+impl ::prost::Name for Overdraft {
+    const NAME: &'static str = "Overdraft";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Overdraft".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Overdraft".into()
     }
 }
 /// Digest of all records after an entry was applied.

@@ -3470,6 +3470,10 @@ pub struct Collection {
     /// default, so that those of two models never mix. Empty once that is dropped.
     #[prost(string, tag = "16")]
     pub embedding_field: ::prost::alloc::string::String,
+    /// The tenant whose account is charged with all that the collection takes. Empty if it was created without credentials: then only
+    /// the limits of the whole cluster apply.
+    #[prost(string, tag = "17")]
+    pub tenant: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Collection {
     const NAME: &'static str = "Collection";
@@ -3517,6 +3521,10 @@ pub struct CreateCollectionRequest {
     /// See Collection.keep_gps.
     #[prost(bool, tag = "9")]
     pub keep_gps: bool,
+    /// See Collection.tenant; a name like that of a collection. Only an admin of all collections may choose it. The default is the
+    /// tenant of the credentials, or else the first collection that they name, or else this one's name.
+    #[prost(string, tag = "10")]
+    pub tenant: ::prost::alloc::string::String,
 }
 impl ::prost::Name for CreateCollectionRequest {
     const NAME: &'static str = "CreateCollectionRequest";
@@ -3682,6 +3690,9 @@ pub struct UpdateCollectionRequest {
     /// Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
     #[prost(bool, tag = "6")]
     pub keep_gps: bool,
+    /// Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged.
+    #[prost(string, optional, tag = "7")]
+    pub tenant: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for UpdateCollectionRequest {
     const NAME: &'static str = "UpdateCollectionRequest";
@@ -4478,7 +4489,8 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "AddField"));
             self.inner.unary(req, path, codec).await
         }
-        /// Drops a field. Its values are deleted within seconds, and its model if no other field uses that. FIELD_IN_USE if a
+        /// Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller
+        /// may delete models. FIELD_IN_USE if a
         /// projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place.
         pub async fn drop_field(
             &mut self,
@@ -4725,7 +4737,8 @@ pub mod collection_service_server {
             tonic::Response<super::AddFieldResponse>,
             tonic::Status,
         >;
-        /// Drops a field. Its values are deleted within seconds, and its model if no other field uses that. FIELD_IN_USE if a
+        /// Drops a field. Its values are deleted within seconds, and so is its model if no other field uses that and the caller
+        /// may delete models. FIELD_IN_USE if a
         /// projection or a subscription needs it, or if it is the default and no other field of a model is ready to take its place.
         async fn drop_field(
             &self,
@@ -7028,7 +7041,7 @@ pub mod model_service_client {
                 .insert(GrpcMethod::new("omma.v1.ModelService", "LoadModel"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a model that no collection has used yet. Other models go with the last field that uses them.
+        /// Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field.
         pub async fn delete_model(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteModelRequest>,
@@ -7095,7 +7108,7 @@ pub mod model_service_server {
             tonic::Response<super::LoadModelResponse>,
             tonic::Status,
         >;
-        /// Deletes a model that no collection has used yet. Other models go with the last field that uses them.
+        /// Deletes a model that no field uses. A model also goes when an admin of all collections drops its last field.
         async fn delete_model(
             &self,
             request: tonic::Request<super::DeleteModelRequest>,

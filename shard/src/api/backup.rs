@@ -4,8 +4,8 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    BeginGroupBackupRequest, BeginGroupBackupResponse, ImportRecordsRequest, ImportRecordsResponse, PutMode, PutRecord,
-    ReadGroupBackupRequest, ReadGroupBackupResponse,
+    BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ImportRecordsRequest, ImportRecordsResponse,
+    PutMode, PutRecord, ReadGroupBackupRequest, ReadGroupBackupResponse,
 };
 
 use super::shard_api::{ApiResult, ShardApi};
@@ -18,14 +18,20 @@ use crate::node::propose::{command_for, put_of};
 const PAGE_BYTES: usize = 4 << 20;
 
 impl ShardApi {
+    /// The client that is charged with the backup of a collection.
+    fn owner(&self, header: Option<&GroupRequestHeader>) -> u64 {
+        header.map_or(0, |header| self.node.accounts.client_of(header.collection_uid))
+    }
+
     /// Takes the snapshot on the leader, whose replica has all acknowledged writes.
     pub(super) async fn begin_group_backup(
         &self,
         request: BeginGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<BeginGroupBackupResponse> {
-        let read = self.begin_read(request.header, Some(Barrier::Linearizable), 0, deadline).await?;
-        let taken = blocking(move || read.state.backup_snapshot(&read.header).map_err(|e| read.error(e)));
+        let client = self.owner(request.header.as_ref());
+        let read = self.begin_read(request.header, Some(Barrier::Linearizable), client, deadline).await?;
+        let taken = blocking(move || read.state.backup_snapshot(&read.header, client).map_err(|e| read.error(e)));
         Ok(BeginGroupBackupResponse { node_id: self.node.node_id, ..taken.await? })
     }
 
@@ -35,7 +41,8 @@ impl ShardApi {
         request: ReadGroupBackupRequest,
         deadline: Deadline,
     ) -> ApiResult<ReadGroupBackupResponse> {
-        let read = self.begin_read(request.header, None, 0, deadline).await?;
+        let client = self.owner(request.header.as_ref());
+        let read = self.begin_read(request.header, None, client, deadline).await?;
         let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_doc);
         blocking(move || read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))).await
     }

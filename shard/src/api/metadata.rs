@@ -44,9 +44,13 @@ impl MetadataService for Node {
 
     async fn propose_metadata(&self, request: Request<ProposeMetadataRequest>) -> RpcResult<ProposeMetadataResponse> {
         let deadline = Deadline::of(request.metadata());
-        let command = request.into_inner().command.ok_or_else(|| errors::missing("command"))?;
+        let ProposeMetadataRequest { command, quotas, client, dry_run } = request.into_inner();
+        let command = command.ok_or_else(|| errors::missing("command"))?;
         check_command(&command)?;
-        let outcome = self.propose(command, deadline).await?;
+        let outcome = match quotas {
+            Some(quotas) => self.propose_for_client(client, command, quotas, dry_run, deadline).await?,
+            None => self.propose(command, deadline).await?,
+        };
         Ok(Response::new(ProposeMetadataResponse { outcome: Some(outcome) }))
     }
 

@@ -177,6 +177,7 @@ impl ShardApi {
         let marks = marks.ok_or_else(|| errors::unknown_group(request.group_id))?;
         let disk_nearly_full = self.node.config.disk_space.check_for_images().is_err();
         let memory_nearly_full = self.node.config.images.memory.check_for_images().is_err();
-        Ok(GetDigestsResponse { marks, disk_nearly_full, memory_nearly_full })
+        let overdrafts = self.node.accounts.overdrafts_on(self.node.node_id);
+        Ok(GetDigestsResponse { marks, disk_nearly_full, memory_nearly_full, overdrafts })
     }
 }

@@ -21,7 +21,7 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<StoreModelFileResponse> {
         let (files, part) = (self.node.models.files(), request.part.ok_or_else(|| errors::missing("part"))?);
-        Ok(StoreModelFileResponse { received_bytes: blocking(move || files.store(&part)).await? })
+        Ok(StoreModelFileResponse { received_bytes: blocking(move || files.store_for(request.client, &part)).await? })
     }
 
     pub(super) async fn read_model_part(

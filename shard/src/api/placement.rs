@@ -67,7 +67,7 @@ impl PlacementService for Node {
         let ImportSlotsRequest { group_id, collection_uid, batch } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
-        self.check_can_store(&shard, collection_uid, deadline).await?;
+        self.check_has_room(&shard, collection_uid, deadline).await?;
         shard.propose("", collection_uid, Command::Import(batch), deadline).await?;
         let cursor = shard.state.slot_move().0.and_then(|m| m.cursor);
         Ok(Response::new(ImportSlotsResponse { cursor }))

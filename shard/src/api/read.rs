@@ -42,7 +42,7 @@ impl ShardApi {
         client: u64,
         deadline: Deadline,
     ) -> ApiResult<GroupRead> {
-        let (LocalReplica { replica, state }, header) = self.local_replica(header)?;
+        let (LocalReplica { replica, state, .. }, header) = self.local_replica(header)?;
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
             if let Barrier::AtLeast(index) = &mut barrier {
@@ -62,6 +62,11 @@ impl ShardApi {
         };
         Ok(GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit })
     }
+}
+
+/// With this, a closure that uses one field takes the whole read to its thread, and with it the permit.
+impl Drop for GroupRead {
+    fn drop(&mut self) {}
 }
 
 impl GroupRead {

@@ -84,8 +84,12 @@ impl ShardApi {
                 return shard.propose_command(command_for(header, request_id, Command::Put(put)), deadline).await;
             }
             records = put.records.clone();
-            let (state, own) = (shard.state.clone(), header.clone());
-            let put = blocking(move || watchlist.compare(&state, &own, &mut put).map(|()| put)).await?;
+            // It costs as much as a search for each image.
+            let client = self.node.accounts.client_of(header.collection_uid);
+            let read = self.begin_read(Some(header.clone()), None, client, deadline).await?;
+            let most = self.node.config.flags.tenants.max_put_events as usize;
+            let put =
+                blocking(move || watchlist.compare(&read.state, &read.header, &mut put, most).map(|()| put)).await?;
             if let Some(applied) =
                 shard.try_propose(command_for(header, request_id, Command::Put(put)), deadline).await?
             {

@@ -39,6 +39,9 @@ const MAX_COMMAND_BYTES: usize = MAX_MESSAGE_BYTES - (64 << 10);
 /// The result of a proposal. None is sent if the outcome is unknown.
 type ProposalResult = WriteResult<Config>;
 
+/// The permits for which a proposer has waited.
+type Turn = Arc<dyn Send + Sync>;
+
 /// An applied proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
@@ -63,9 +66,19 @@ impl Replica {
     /// The command may still take effect after [`Reason::DeadlineExceeded`] and [`Reason::OutcomeUnknown`], and if the
     /// future is dropped.
     pub async fn propose(&self, command: Bytes, deadline: Deadline) -> Result<Proposed, GroupError> {
+        self.propose_in_turn(command, Arc::new(()), deadline).await
+    }
+
+    /// As [`Replica::propose`]. Keeps `turn` until Raft has finished the command, so that a caller gains nothing by giving up.
+    pub(crate) async fn propose_in_turn(
+        &self,
+        command: Bytes,
+        turn: Turn,
+        deadline: Deadline,
+    ) -> Result<Proposed, GroupError> {
         let begun = Instant::now();
         let span = telemetry::child(|| tracing::debug_span!("propose", group = self.group()));
-        let proposed = self.propose_now(command, deadline).instrument(span).await;
+        let proposed = self.propose_now(command, turn, deadline).instrument(span).await;
         match &proposed {
             Ok(_) => {
                 PROPOSALS_OK.inc();
@@ -81,7 +94,7 @@ impl Replica {
         proposed
     }
 
-    async fn propose_now(&self, command: Bytes, deadline: Deadline) -> Result<Proposed, GroupError> {
+    async fn propose_now(&self, command: Bytes, turn: Turn, deadline: Deadline) -> Result<Proposed, GroupError> {
         let group = self.group();
         if command.len() > MAX_COMMAND_BYTES {
             let bytes = command.len();
@@ -94,7 +107,7 @@ impl Replica {
         loop {
             let running = self.0.raft.metrics().borrow_watched().running_state.clone();
             running.map_err(|e| self.fatal(&e))?;
-            let written = proposals.add(command.clone()).map_err(|_| {
+            let written = proposals.add(command.clone(), turn.clone()).map_err(|_| {
                 let message = format!("group {group} already has too many waiting proposals");
                 GroupError::new(Reason::Overloaded, message)
             })?;
@@ -123,7 +136,7 @@ impl Replica {
 struct Proposal {
     command: Command,
     answer: oneshot::Sender<ProposalResult>,
-    permits: (OwnedSemaphorePermit, OwnedSemaphorePermit),
+    permits: (OwnedSemaphorePermit, OwnedSemaphorePermit, Turn),
 }
 
 /// The waiting proposals of one replica.
@@ -150,13 +163,13 @@ impl Proposals {
 
     /// Proposes `command`, unless too many proposals wait. It counts until Raft has finished it, even if the caller is gone.
     /// So the proposals inside Raft stay bounded, too.
-    fn add(&self, command: Command) -> Result<oneshot::Receiver<ProposalResult>, TryAcquireError> {
+    fn add(&self, command: Command, turn: Turn) -> Result<oneshot::Receiver<ProposalResult>, TryAcquireError> {
         let count_permit = self.count_permits.clone().try_acquire_owned()?;
         let kib = command.0.len().div_ceil(1024) as u32;
         let size_permits = self.size_permits.clone().try_acquire_many_owned(kib)?;
         let (answer, written) = oneshot::channel();
         // The queue has room for each permit. If the task has ended, the sender is dropped with the proposal.
-        let _ = self.queue.try_send(Proposal { command, answer, permits: (count_permit, size_permits) });
+        let _ = self.queue.try_send(Proposal { command, answer, permits: (count_permit, size_permits, turn) });
         Ok(written)
     }
 }

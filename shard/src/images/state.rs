@@ -16,6 +16,7 @@ use super::replica::data::ReplicaData;
 use super::replica::preload::Preloaded;
 use super::replica::{Inner, generations};
 use super::store::outcomes::between;
+use super::store::writes::data_bytes;
 use super::store::{digest, keys};
 use crate::group::state_machine::StateError;
 use crate::store::Store;
@@ -153,6 +154,13 @@ impl ImageState {
     /// Approximate memory of the indexes of one collection, in bytes.
     pub fn collection_memory_bytes(&self, uid: u64) -> u64 {
         self.data().collections.live(uid).map_or(0, |collection| collection.memory_bytes())
+    }
+
+    /// Approximate size of the images and events of one collection in the store, in bytes.
+    pub fn collection_disk_bytes(&self, uid: u64) -> u64 {
+        /// An image's id, its record and its keys.
+        const PER_IMAGE: u64 = 256;
+        self.collection(uid).map_or(0, |own| data_bytes(&own) + own.event_bytes + own.image_count * PER_IMAGE)
     }
 
     /// Most images of a collection that one of its graphs does not have yet: see [`omma_index::LiveIndex::backlog`].

@@ -93,7 +93,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
         let answer = match leader.and_then(|leader| node.addresses.get(leader)) {
             None => node.propose(command.clone(), deadline).await.ok(),
             Some(address) => {
-                let request = ProposeMetadataRequest { command: Some(command.clone()) };
+                let request = ProposeMetadataRequest { command: Some(command.clone()), ..Default::default() };
                 peers::propose_metadata(&node.dialer, &address, request).await.ok().and_then(|answer| answer.outcome)
             }
         };

@@ -81,6 +81,11 @@ impl Memory {
         self.usage().is_none_or(|usage| usage.tightest.free.saturating_sub(bytes) >= (usage.taken + bytes) / 4 * 5)
     }
 
+    /// The bytes that this process has taken, and those that it may take until it refuses images.
+    pub(crate) fn used_and_free(&self) -> Option<(u64, u64)> {
+        self.usage().map(|usage| (usage.taken, usage.tightest.free.saturating_sub(reserve(usage))))
+    }
+
     /// Checks whether new images may be stored.
     pub(crate) fn check_for_images(&self) -> Result<(), MemoryFull> {
         self.usage().map_or(Ok(()), |usage| check(usage, reserve(usage)))

@@ -4,7 +4,6 @@
 //! existing collection.
 
 use omma_common::ids::check_collection_name;
-use omma_common::limits::MAX_ALIASES;
 use omma_proto::internal::v1::{DeleteAlias, Metadata, MetadataRefusal, SetAlias};
 use omma_proto::v1::{Alias, Collection};
 
@@ -35,9 +34,6 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> Applied {
             metadata.aliases[at].collection = collection;
         }
         Err(at) if previous_collection.is_empty() => {
-            if metadata.aliases.len() >= MAX_ALIASES {
-                return Err(MetadataRefusal::TooManyAliases);
-            }
             metadata.aliases.insert(at, Alias { name, collection });
         }
         _ => return Err(MetadataRefusal::StaleEpoch),

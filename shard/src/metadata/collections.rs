@@ -2,7 +2,6 @@
 
 use crate::metadata::effect::live_entry;
 use omma_common::ids::check_collection_name;
-use omma_common::limits::MAX_COLLECTIONS;
 use omma_common::schema::{self, Schema};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
@@ -12,7 +11,7 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{Collection, JobState};
 
 use super::effect::{Applied, done, live_collection, position};
-use super::{aliases, fields, jobs, models, subscriptions};
+use super::{aliases, fields, jobs, subscriptions};
 
 /// Creates a collection whose fields have their states. The first job of one that is backfilling is the caller's to start.
 pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applied {
@@ -24,9 +23,6 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
         Ok(_) => return Err(MetadataRefusal::CollectionExists),
     };
     aliases::check_free(metadata, &new.name)?;
-    if metadata.collections.len() >= MAX_COLLECTIONS {
-        return Err(MetadataRefusal::TooManyCollections);
-    }
     // The coordinator adds counts and digest when it answers.
     let (uid, (image_count, thumbnail_bytes, memory_bytes, digest)) =
         (metadata.next_collection_uid, Default::default());
@@ -36,13 +32,9 @@ pub(super) fn create(metadata: &mut Metadata, new: Option<Collection>) -> Applie
     new.fields.into_iter().try_for_each(|field| fields::insert(&mut entry, &metadata.models, field).map(drop))?;
     fields::choose_default(&mut entry, &new.default_field)?;
     let collection = entry.collection.clone().unwrap_or_default();
-    fields::check_projections(metadata, &collection)?;
-    let followed: Vec<_> =
-        Schema::from(&collection).added().filter(|field| field.background && field.is_ready()).collect();
-    // Checked first, because a refused command must change nothing.
-    jobs::check_room(metadata, followed.len())?;
-    for field in followed {
-        jobs::start(metadata, &collection, Work::Backfill(field.id), collection.create_time)?;
+    fields::check_projections(&collection)?;
+    for field in Schema::from(&collection).added().filter(|field| field.background && field.is_ready()) {
+        jobs::start(metadata, &collection, Work::Backfill(field.id), collection.create_time);
     }
     metadata.next_collection_uid += 1;
     metadata.collections.insert(at, entry);
@@ -84,6 +76,9 @@ pub(super) fn update(metadata: &mut Metadata, update: UpdateCollection) -> Appli
     if let Some(url) = update.picture_url {
         collection.picture_url = url;
     }
+    if let Some(tenant) = update.tenant {
+        collection.tenant = tenant;
+    }
     collection.keep_gps |= update.keep_gps;
     done(collection.clone(), *entry != before)
 }
@@ -114,7 +109,6 @@ pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Appl
             let collection = metadata.collections.remove(at).collection.unwrap_or_default();
             // A collection that gets the same name, perhaps with other readers, must not show them.
             metadata.jobs.retain(|job| job.collection_uid != uid);
-            collection.fields.iter().for_each(|field| models::release(metadata, &field.model));
             done(collection, true)
         }
         // Another deletion has already removed it.

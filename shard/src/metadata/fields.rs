@@ -1,7 +1,7 @@
 //! The fields of collections. Pure.
 
 use omma_common::ids::{FieldId, check_collection_name};
-use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_PROJECTIONS, MAX_VECTOR_FIELDS};
+use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_common::models::computes;
 use omma_common::schema::built_in::LAST_RESERVED;
 use omma_common::schema::{FieldView, Schema};
@@ -68,36 +68,29 @@ fn projections_of(collection: &Collection) -> impl Iterator<Item = &Projection> 
     collection.fields.iter().filter_map(|field| field.projection.as_ref())
 }
 
-/// Checks that the cluster has room for the projections of a new or `changed` collection.
-pub(super) fn check_projections(metadata: &Metadata, changed: &Collection) -> Result<(), MetadataRefusal> {
-    let others =
-        metadata.collections.iter().flat_map(|entry| &entry.collection).filter(|other| other.uid != changed.uid);
-    let sizes: Vec<u64> =
-        others.chain([changed]).flat_map(projections_of).map(|projection| projection.size_bytes).collect();
-    let has_room = sizes.len() <= MAX_PROJECTIONS.0
-        && sizes.iter().sum::<u64>() <= MAX_PROJECTIONS.1
-        && projections_of(changed).map(|projection| projection.size_bytes).sum::<u64>()
-            <= MAX_PROJECTION_BYTES_OF_COLLECTION;
-    has_room.then_some(()).ok_or(MetadataRefusal::TooManyProjections)
+/// Checks that the projections of a collection fit into its backup.
+pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataRefusal> {
+    let bytes: u64 = projections_of(collection).map(|projection| projection.size_bytes).sum();
+    (bytes <= MAX_PROJECTION_BYTES_OF_COLLECTION).then_some(()).ok_or(MetadataRefusal::TooManyProjections)
 }
 
 /// Adds a field, and starts the job that backfills it unless callers supply it.
 pub(super) fn add(metadata: &mut Metadata, add: AddField) -> Applied {
     let mut new = add.field.ok_or(MetadataRefusal::Invalid)?;
-    // A copy, because the job may be refused.
+    // A copy, because the field may be refused.
     let mut entry = live_entry(metadata, &add.collection)?.clone();
     let is_computed =
         Schema::from(&*entry.collection.get_or_insert_default()).view(&Field { id: 0, ..new.clone() }).is_computed();
     new.set_state(if is_computed { FieldState::Backfilling } else { FieldState::Ready });
     let id = insert(&mut entry, &metadata.models, new)?;
     let collection = entry.collection.clone().unwrap_or_default();
-    check_projections(metadata, &collection)?;
-    let job_id = if is_computed { jobs::start(metadata, &collection, Work::Backfill(id), add.time)? } else { 0 };
+    check_projections(&collection)?;
+    let job_id = if is_computed { jobs::start(metadata, &collection, Work::Backfill(id), add.time) } else { 0 };
     *live_entry(metadata, &add.collection)? = entry;
     Ok(Effect { collection, job_id, changed: true })
 }
 
-/// Drops a field, with its regions, their jobs and perhaps its model. The leaders of the shard groups then remove its values.
+/// Drops a field, with its regions and their jobs. The leaders of the shard groups then remove its values.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> Applied {
     let before = live_entry(metadata, &drop.collection)?.collection.clone().unwrap_or_default();
     let (schema, mut collection) = (Schema::from(&before), before.clone());
@@ -120,7 +113,6 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> Applied {
     live_entry(metadata, &drop.collection)?.collection = Some(collection.clone());
     let backfills = |job: &JobEntry| matches!(job.work, Some(Work::Backfill(id)) if dropped.contains(&id));
     jobs::end_all(metadata, |job| job.collection_uid == before.uid && backfills(job), JobState::Cancelled, drop.time);
-    models::release(metadata, &field.model);
     Ok(Effect { collection, job_id: 0, changed: true })
 }
 

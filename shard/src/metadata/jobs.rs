@@ -1,7 +1,9 @@
 //! Jobs: their states, and how far they are in each range of slots. Pure; `node/jobs` does their work.
 
-use omma_common::limits::{MAX_DELETION_JOBS, MAX_JOBS};
+use std::collections::HashMap;
+
 use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::tenant;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
     CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
@@ -17,14 +19,12 @@ use crate::images::slots::{slot_ranges, slot_set};
 
 /// Jobs that are kept after they have ended.
 const KEPT_JOBS: usize = 100;
-/// One collection gets a quarter of the jobs that delete, so that others can get one.
-const MAX_DELETIONS_OF_COLLECTION: usize = MAX_DELETION_JOBS / 4;
 
 const MATCHING: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
 /// The work of a job that forms groups of duplicates.
 pub(crate) const GROUPING: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
-fn has_ended(job: &JobEntry) -> bool {
+pub(super) fn has_ended(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Done | JobState::Cancelled)
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn may_step(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Running | JobState::Waiting)
 }
 
-fn deletes(work: Option<&Work>) -> bool {
+pub(super) fn deletes(work: Option<&Work>) -> bool {
     matches!(work, Some(Work::DeleteMatching(_)))
 }
 
@@ -55,7 +55,7 @@ fn latest_for_duplicates(metadata: &Metadata, uid: u64) -> Option<&JobEntry> {
 pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) -> Applied {
     let collection = live_collection(metadata, start.collection_uid)?.clone();
     let previous = latest_for_duplicates(metadata, collection.uid).map(|job| (job.id, job.parts.clone()));
-    let job_id = self::start(metadata, &collection, MATCHING, start.time)?;
+    let job_id = self::start(metadata, &collection, MATCHING, start.time);
     if let Some((_, parts)) = previous.filter(|(id, _)| *id != job_id) {
         let cursor =
             |JobPart { slots, group_id, cursor, .. }| JobPart { slots, group_id, cursor, ..JobPart::default() };
@@ -74,7 +74,7 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> A
     // A filter without a condition would hold for all images.
     let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
     let work = Work::DeleteMatching(filter);
-    let job_id = self::start(metadata, &collection, work.clone(), start.time)?;
+    let job_id = self::start(metadata, &collection, work.clone(), start.time);
     let is_replaced = |job: &JobEntry| {
         job.state() == JobState::Failed && job.collection_uid == collection.uid && job.work.as_ref() == Some(&work)
     };
@@ -82,34 +82,16 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> A
     Ok(Effect { collection, job_id, changed: true })
 }
 
-/// Refuses unless `count` more jobs can start.
-pub(super) fn check_room(metadata: &Metadata, count: usize) -> Result<(), MetadataRefusal> {
-    let has_room = metadata.jobs.iter().filter(|job| !has_ended(job)).count() + count <= MAX_JOBS;
-    has_room.then_some(()).ok_or(MetadataRefusal::TooManyJobs)
-}
-
 /// Starts a job, and returns its id. A field has one job at a time, and so have the duplicates: one that runs goes on, and
 /// another one is replaced.
-pub(super) fn start(
-    metadata: &mut Metadata,
-    collection: &Collection,
-    work: Work,
-    time: Option<Timestamp>,
-) -> Result<u64, MetadataRefusal> {
+pub(super) fn start(metadata: &mut Metadata, collection: &Collection, work: Work, time: Option<Timestamp>) -> u64 {
     let (uid, work) = (collection.uid, Some(work));
     let is_same = |job: &JobEntry| {
         let is_later_stage = job.work == GROUPING && finds_duplicates(work.as_ref());
         job.collection_uid == uid && (job.work == work || is_later_stage) && !deletes(work.as_ref())
     };
     if let Some(running) = metadata.jobs.iter().find(|job| is_same(job) && job.state() == JobState::Running) {
-        return Ok(running.id);
-    }
-    let others = || metadata.jobs.iter().filter(|job| !has_ended(job) && !is_same(job));
-    let deletions = || others().filter(|job| deletes(job.work.as_ref()));
-    let too_many_deletions = deletions().count() >= MAX_DELETION_JOBS
-        || deletions().filter(|job| job.collection_uid == uid).count() >= MAX_DELETIONS_OF_COLLECTION;
-    if others().count() >= MAX_JOBS || (deletes(work.as_ref()) && too_many_deletions) {
-        return Err(MetadataRefusal::TooManyJobs);
+        return running.id;
     }
     end_all(metadata, is_same, JobState::Cancelled, time);
     let field = collection.fields.iter().find(|field| work == Some(Work::Backfill(field.id)));
@@ -125,7 +107,7 @@ pub(super) fn start(
         create_time: time,
         ..JobEntry::default()
     });
-    Ok(metadata.last_job_id)
+    metadata.last_job_id
 }
 
 /// Ends those of the `chosen` jobs that have not ended, and forgets those that ended longest ago.
@@ -148,10 +130,22 @@ pub(super) fn end_all(
             && live_collection(metadata, uid).is_ok()
     };
     let ended = metadata.jobs.iter().filter(|job| has_ended(job) && !has_cursors(job));
-    let mut ended: Vec<_> = ended.map(|job| (job.end_time.map(|time| (time.seconds, time.nanos)), job.id)).collect();
-    ended.sort_unstable();
-    ended.truncate(ended.len().saturating_sub(KEPT_JOBS));
-    metadata.jobs.retain(|job| ended.iter().all(|(_, forgotten)| *forgotten != job.id));
+    let forgotten = surplus(metadata, ended.collect());
+    metadata.jobs.retain(|job| !forgotten.contains(&job.id));
+}
+
+/// The ids of the `ended` jobs that are too many: the oldest ones of the tenants that have the most.
+fn surplus(metadata: &Metadata, mut ended: Vec<&JobEntry>) -> Vec<u64> {
+    let tenants =
+        metadata.collections.iter().filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::of(entry))));
+    let tenants: HashMap<u64, &str> = tenants.collect();
+    ended.sort_unstable_by_key(|job| (job.end_time.map(|time| (time.seconds, time.nanos)), job.id));
+    let mut counts = HashMap::<_, usize>::new();
+    let mut rank =
+        |job: &JobEntry| *counts.entry(tenants.get(&job.collection_uid)).and_modify(|n| *n += 1).or_default();
+    let mut ranked = Vec::from_iter(ended.iter().rev().map(|job| (rank(job), job.id)));
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().skip(KEPT_JOBS).map(|(_, id)| id).collect()
 }
 
 fn job_mut(metadata: &mut Metadata, id: u64) -> Result<&mut JobEntry, MetadataRefusal> {

@@ -15,6 +15,7 @@ mod models;
 mod moves;
 mod nodes;
 pub(crate) mod planner;
+pub(crate) mod quotas;
 mod requests;
 mod state;
 mod state_machine;

@@ -35,12 +35,6 @@ pub(super) fn delete(metadata: &mut Metadata, name: &str) -> Changed {
     Ok(true)
 }
 
-/// Deletes the model of a field that is gone, if nothing else needs it.
-pub(super) fn release(metadata: &mut Metadata, name: &str) {
-    // A refusal says that it is needed.
-    let _ = delete(metadata, name);
-}
-
 pub(super) fn is_valid_space(space: &VectorSpace) -> bool {
     !space.id.is_empty() && (1..=MAX_DIMENSION).contains(&space.dimension)
 }

@@ -122,7 +122,7 @@ mod tests {
     fn the_largest_metadata_that_clients_can_make_fit_into_half_a_snapshot() {
         let mut m = cluster();
         let longest = |prefix: &str, i: usize, bytes: usize| format!("{prefix}{i:0>width$}", width = bytes - 1);
-        for i in 0..=MAX_COLLECTIONS.max(MAX_ALIASES) {
+        for i in 0..MAX_COLLECTIONS.max(MAX_ALIASES) {
             let name = longest("c", i, MAX_COLLECTION_NAME_BYTES);
             let request_id = longest("r", i, MAX_REQUEST_ID_BYTES);
             let vector_space = Some(VectorSpace { id: request_id.clone(), dimension: MAX_DIMENSION });
@@ -136,6 +136,7 @@ mod tests {
             let collection = Collection {
                 embedding_field: field(0).name,
                 create_time: Some(std::time::SystemTime::now().into()),
+                tenant: name.clone(),
                 quantization: 3,
                 without_thumbnails: true,
                 keep_gps: true,

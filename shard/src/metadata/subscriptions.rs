@@ -17,7 +17,7 @@ pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntr
     &metadata.subscriptions[range(metadata, uid)]
 }
 
-pub(super) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
+pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
     entry.collection.as_ref().is_some_and(|collection| collection.uid == uid)
 }
 
@@ -52,9 +52,8 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     if known.iter().any(|other| name_of(other) == name_of(&new)) {
         return Err(MetadataRefusal::SubscriptionExists);
     }
-    let [own, all] =
-        [known, &metadata.subscriptions].map(|some| some.iter().chain([&new]).map(Message::encoded_len).sum::<usize>());
-    if known.len() >= MAX_SUBSCRIPTIONS || own > MAX_SUBSCRIPTION_BYTES || all > 2 * MAX_SUBSCRIPTION_BYTES {
+    let bytes: usize = known.iter().chain([&new]).map(Message::encoded_len).sum();
+    if known.len() >= MAX_SUBSCRIPTIONS || bytes > MAX_SUBSCRIPTION_BYTES {
         return Err(MetadataRefusal::TooManySubscriptions);
     }
     metadata.collections[at].last_subscription_id += 1;

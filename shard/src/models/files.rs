@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PART_BYTES, MAX_MODELS};
+use omma_common::limits::{MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PART_BYTES, MAX_MODELS, MAX_VECTOR_FIELDS};
 use omma_common::model_files::{self, Digest};
 use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 use parking_lot::Mutex;
@@ -28,6 +28,8 @@ const MAX_PARTIAL: (usize, u64) = (16, 2 * MAX_MODEL_FILE_BYTES);
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// Most finished files.
 const MAX_FILES: usize = 2 * MAX_MODELS * MAX_MODEL_FILES;
+/// Most projections of one client that no field has, and most unfinished ones among them. Cancelled requests leave them behind.
+const MAX_OF_CLIENT: (usize, usize) = (2 * MAX_VECTOR_FIELDS, MAX_PARTIAL.0 / 4);
 
 pub(crate) struct ModelFiles {
     root: PathBuf,
@@ -42,6 +44,8 @@ struct State {
     partial: HashMap<Digest, Partial>,
     /// The files of the cluster's models at the last sweep.
     listed: HashSet<Digest>,
+    /// The clients who have sent the projections that are not listed.
+    senders: HashMap<Digest, u64>,
 }
 
 struct Partial {
@@ -85,8 +89,14 @@ impl ModelFiles {
     /// # Errors
     /// If the part is invalid, or there is no room. If the finished file has another digest, it is deleted.
     pub(crate) fn store(&self, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
+        self.store_for(None, part)
+    }
+
+    /// As [`ModelFiles::store`], and charges `client` with the file until it is listed.
+    pub(crate) fn store_for(&self, client: Option<u64>, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
         let (digest, size, now) = (model_files::check_part(part)?, part.size_bytes, Instant::now());
         let mut state = self.state.lock();
+        client.map_or(Ok(()), |client| state.charge(client, digest, now))?;
         if self.has(digest, size) {
             state.finished.insert(digest, Some(now + KEEP_UNUSED));
             return Ok(size);
@@ -188,10 +198,26 @@ impl ModelFiles {
                 listed.contains(digest) || prepared.contains(digest) || keep_until.is_some_and(|until| now < until);
             keeps || fs::remove_file(self.path(*digest)).is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
         });
+        let State { senders, finished, partial, .. } = &mut *state;
+        senders.retain(|digest, _| partial.contains_key(digest) || finished.get(digest).is_some_and(Option::is_some));
     }
 }
 
 impl State {
+    fn charge(&mut self, client: u64, digest: Digest, now: Instant) -> Result<(), ApiError> {
+        let others = self.senders.iter().filter(|(other, sender)| **sender == client && **other != digest);
+        let unfinished = others.clone().filter_map(|(other, _)| self.partial.get(other));
+        if others.count() >= MAX_OF_CLIENT.0
+            || unfinished.filter(|file| now < file.last_data + ABANDONED_AFTER).count() >= MAX_OF_CLIENT.1
+        {
+            let text =
+                "too many requests of this client have left projections behind: these are deleted within an hour";
+            return Err(ApiError::new(Reason::QuotaExceeded, text).with_limit("unused projections", MAX_OF_CLIENT.0));
+        }
+        self.senders.insert(digest, client);
+        Ok(())
+    }
+
     /// Checks that another file of `size` may begin. If there are too many, it drops the abandoned ones.
     fn make_room(&mut self, size: u64, now: Instant) -> Result<(), ApiError> {
         let fits = |partial: &HashMap<Digest, Partial>| {

@@ -14,9 +14,20 @@ const MAX_INDEX_WAIT: Duration = Duration::from_secs(3);
 const INDEX_POLL: Duration = Duration::from_millis(50);
 
 impl Node {
+    /// As [`Node::check_has_room`], and refuses images if their tenant has its share.
+    pub(crate) async fn check_can_store(
+        &self,
+        shard: &LocalReplica,
+        uid: u64,
+        deadline: Deadline,
+    ) -> Result<(), ApiError> {
+        self.check_has_room(shard, uid, deadline).await?;
+        shard.check_account(uid)
+    }
+
     /// Refuses images at once if this node does not lead, or if disk space or memory is low. While too many images are
     /// unindexed, it waits a little before it refuses.
-    pub(crate) async fn check_can_store(
+    pub(crate) async fn check_has_room(
         &self,
         shard: &LocalReplica,
         uid: u64,

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use omma_common::fair::ClientSemaphores;
 use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1::{Metadata, ObservedReplica};
 use parking_lot::Mutex;
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 
 use super::placement::AWAY_AFTER;
 use super::{LocalReplica, Node, NodeError, blocking};
+use crate::accounts::write_cost;
 use crate::format::{damaged, open, with_checksum};
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
@@ -103,7 +105,8 @@ impl Node {
         let preloaded = self.preloads.take(group).await;
         let state = blocking(move || ImageState::open_with(store, group, &config, preloaded)).await?;
         let replica = self.host.start(group, Arc::new(state.clone())).await?;
-        let shard = LocalReplica { replica, state };
+        let write_budgets = Arc::new(ClientSemaphores::new(write_cost::BUDGET));
+        let shard = LocalReplica { replica, state, accounts: self.accounts.clone(), write_budgets };
         self.shards.write().insert(group, shard.clone());
         Ok(shard)
     }

@@ -28,6 +28,7 @@ mod schemas;
 mod slots;
 mod stores;
 mod subscriptions;
+mod tenants;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -40,7 +41,7 @@ use futures::future::join_all;
 use identity::Identity;
 use local_replicas::LocalReplicas;
 use omma_common::error::ApiError;
-use omma_common::fair::{FairQuota, FairSemaphore};
+use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore};
 use omma_common::ids::{GroupId, NodeId};
 use omma_common::tls::{Dialer, SecurityError};
 use omma_encoder::{Comparer, Encoder};
@@ -49,6 +50,7 @@ use recall::RecallSampler;
 use stores::Stores;
 use tower::BoxError;
 
+use crate::accounts::Accounts;
 use crate::config::ShardConfig;
 use crate::group::state_machine::StateError;
 use crate::group::{AddressBook, GroupError, GroupHost, Replica};
@@ -128,12 +130,17 @@ impl NodeError {
 
 /// Most reads that may wait while others run. More are refused.
 const MAX_WAITING_READS: usize = 1024;
+/// The same of changes of the metadata.
+const MAX_WAITING_CHANGES: usize = 1024;
 
 /// A replica of a shard group: consensus and state.
 #[derive(Clone)]
 pub(crate) struct LocalReplica {
     pub(crate) replica: Replica,
     pub(crate) state: ImageState,
+    accounts: Arc<Accounts>,
+    /// What the commands of each tenant that are under way may cost.
+    write_budgets: Arc<ClientSemaphores>,
 }
 
 /// The parts of a node; `api` serves them.
@@ -153,6 +160,9 @@ pub(crate) struct Node {
     pub(crate) reads: FairSemaphore,
     /// Memory for responses to reads until they are sent, in bytes.
     pub(crate) response_memory: Arc<FairQuota>,
+    pub(crate) accounts: Arc<Accounts>,
+    /// Lets clients change the metadata in turn.
+    metadata_changes: FairSemaphore,
     pub(crate) recall: RecallSampler,
     /// Why the last attempt to form or join a cluster failed.
     join_obstacle: Mutex<Option<String>>,
@@ -203,6 +213,8 @@ impl Node {
             models,
             encoder,
             host,
+            accounts: Arc::new(Accounts::new(metadata.clone())),
+            metadata_changes: FairSemaphore::new(1, MAX_WAITING_CHANGES),
             metadata,
             metadata_replica,
             addresses,
@@ -264,6 +276,7 @@ impl Node {
             placement::drive(self),
             slots::drive(self),
             schemas::remove_dropped(self),
+            tenants::measure(self),
             subscriptions::forget_old_events(self),
         );
     }

@@ -20,6 +20,7 @@ use prost::Message;
 use tokio::time::Instant;
 
 use super::{Node, peers};
+use crate::group::Proposed;
 use crate::group::{Barrier, CAUGHT_UP_LAG, Role};
 use crate::metadata::groups::target_group_count;
 use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
@@ -210,10 +211,13 @@ impl Node {
         command: MetadataCommand,
         deadline: Deadline,
     ) -> Result<MetadataOutcome, ApiError> {
-        let proposed = self.metadata_replica.propose(command.encode_to_vec().into(), deadline).await?;
-        MetadataOutcome::decode(proposed.outcome)
-            .map_err(|e| ApiError::new(Reason::Internal, format!("a metadata outcome was not understood: {e}")))
+        read_outcome(self.metadata_replica.propose(command.encode_to_vec().into(), deadline).await?)
     }
+}
+
+pub(super) fn read_outcome(proposed: Proposed) -> Result<MetadataOutcome, ApiError> {
+    MetadataOutcome::decode(proposed.outcome)
+        .map_err(|e| ApiError::new(Reason::Internal, format!("a metadata outcome was not understood: {e}")))
 }
 
 /// Proposes a command; the error says why it had no effect.

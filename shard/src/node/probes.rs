@@ -51,7 +51,7 @@ impl HealthSource for Node {
         for replica in &replicas {
             raft(out, replica, self.node_id);
         }
-        for LocalReplica { replica, state } in self.local_replicas() {
+        for LocalReplica { replica, state, .. } in self.local_replicas() {
             images(out, &replica.group().to_string(), &state);
         }
         collection_metrics::scrape(out, &self.metadata.current(), &self.local_replicas());
@@ -80,6 +80,7 @@ impl HealthSource for Node {
             let bytes = disk_usage(&self.config.flags.data_dir.join(store));
             out.gauge("omma_store_bytes", "Disk space that a store takes.", &[("store", store)], bytes as f64);
         }
+        self.scrape_tenants(out);
         self.config.disk_space.scrape(out);
         self.config.images.memory.scrape(out);
         let member = self.metadata.current().nodes.iter().any(|node| node.node_id == self.node_id);

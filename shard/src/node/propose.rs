@@ -1,15 +1,18 @@
 //! Proposes commands on images.
 
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::schema::built_in::DUPLICATES;
 use omma_common::schema::stored;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{GroupRequestHeader, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords};
 use prost::Message;
 
 use super::LocalReplica;
+use crate::accounts::write_cost;
 use crate::group::state_machine::StateError;
 use crate::images::command;
 
@@ -38,7 +41,20 @@ pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> Pu
     }
 }
 
+/// Whether a record is more than a mark on a stored image.
+fn is_sent_image(record: &PutRecord) -> bool {
+    record.values.keys().any(|field| *field != DUPLICATES)
+}
+
 impl LocalReplica {
+    /// Checks that the tenant of a collection may store more on every member of the group.
+    pub(super) fn check_account(&self, uid: u64) -> Result<(), ApiError> {
+        self.accounts.check(uid, |node| {
+            let state = self.replica.status();
+            state.voters.contains(&node) || state.learners.contains(&node)
+        })
+    }
+
     /// Proposes a command on the images of a collection. Returns its outcome and its log index.
     pub(crate) async fn propose(
         &self,
@@ -66,8 +82,16 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
+        let cost = write_cost::of(command.command.as_ref(), bytes.len());
+        let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));
         drop(command);
-        let proposed = self.replica.propose(bytes.into(), deadline).await?;
+        let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);
+        let turn = deadline.run("waiting for the tenant's earlier writes", turn).await?;
+        // Those writes may have filled the account since this one was admitted.
+        if stores {
+            self.check_account(uid)?;
+        }
+        let proposed = self.replica.propose_in_turn(bytes.into(), Arc::new(turn), deadline).await?;
         let outcome = command::decode_outcome(&proposed.outcome);
         match outcome.refusal() {
             ImageRefusal::Unspecified => Ok(Some((outcome, proposed.index))),

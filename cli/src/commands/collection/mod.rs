@@ -90,6 +90,10 @@ pub(crate) struct CreateArgs {
     /// deleted.
     #[arg(long, value_name = "ATTRIBUTE")]
     expiry_attribute: Option<String>,
+    /// The tenant that is charged with the collection; only an admin of all collections may choose it. If left out: that of
+    /// your key.
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -111,6 +115,9 @@ pub(crate) struct Changes {
     /// The model or field that searches use unless they name others. If it is still backfilling, they miss images.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
+    /// Hand the collection to another tenant; only for an admin of all collections.
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
     #[arg(long, value_name = "WHEN", help = regions::HELP)]
     regions: Option<Regions>,
     /// With --regions: return as soon as the job has started; `omma jobs` shows how far it is.
@@ -157,6 +164,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
                 picture_url: changes.picture_url,
                 keep_gps: changes.keep_gps,
                 default_field: changes.default_model,
+                tenant: changes.tenant,
             };
             let changed = omma.update_collection(&name, changes).await?;
             match regions {
@@ -199,6 +207,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         keep_gps: args.keep_gps,
         picture_url: args.picture_url.unwrap_or_default(),
         expiry_attribute: args.expiry_attribute.unwrap_or_default(),
+        tenant: args.tenant.unwrap_or_default(),
     };
     let made = omma.create_collection_with(&args.name, options).await?;
     context.output.result(|| json!(made), || describe(&made, 0))

@@ -14,8 +14,10 @@ use crate::text::{count, thousands};
 pub(super) fn describe(collection: &Collection, expired: u64) -> String {
     let images = collection.image_count.map(|n| format!(", with {}", count(n, "image", "images")));
     let created = collection.create_time.map(|time| prost_types::Timestamp { nanos: 0, ..time });
+    let tenant =
+        if collection.tenant.is_empty() { String::new() } else { format!(" of the tenant {}", collection.tenant) };
     format!(
-        "Collection {}, created at {}{}\n\n{}{}{}",
+        "Collection {}{tenant}, created at {}{}\n\n{}{}{}",
         collection.name,
         created.unwrap_or_default(),
         images.unwrap_or_default(),

@@ -41,7 +41,9 @@ pub(crate) async fn collection(
     )?;
     let saved = collection.ok_or_else(|| ApiError::field("metadata.collection", "must be set"))?;
     check_saved(&saved)?;
-    let saved = pb::Collection { name: name.clone(), create_time: Some(SystemTime::now().into()), ..saved };
+    // What a tenant restores is its own, whoever has made the backup.
+    let tenant = if context.caller.has_all_collections() { saved.tenant.clone() } else { String::new() };
+    let saved = pb::Collection { name: name.clone(), tenant, create_time: Some(SystemTime::now().into()), ..saved };
     let wanted = Collection {
         entry: Box::pin(define::collection(&context, "metadata.collection.", saved)).await?,
         ..Default::default()

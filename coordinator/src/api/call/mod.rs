@@ -3,6 +3,7 @@
 mod first_answer;
 #[cfg(any(test, fuzzing))]
 pub(super) mod fuzzed;
+pub(super) mod model_files;
 pub(super) mod propose;
 pub(super) mod refusals;
 pub(super) mod request_id;

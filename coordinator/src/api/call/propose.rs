@@ -7,6 +7,7 @@ use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRefusal, RememberRequest, RequestIdentity};
 use omma_proto::v1 as pb;
 
+use super::model_files;
 use super::refusals::{other_refusal, refused};
 use crate::context::Context;
 use crate::router::call_leader;
@@ -23,14 +24,37 @@ pub(crate) struct Done {
 }
 
 /// Replicates a command in the metadata group. Returns what it did, or why it had no effect. With `request`, it takes
-/// effect once however often it is proposed.
+/// effect once however often it is proposed. Fails with `QUOTA_EXCEEDED` if a tenant would have too much.
 pub(crate) async fn propose(
     context: &Context,
     request: Option<&RequestIdentity>,
-    command: Command,
+    mut command: Command,
 ) -> Result<Result<Done, MetadataRefusal>, ApiError> {
+    let projections = model_files::take_projections(&mut command);
+    if projections.is_empty() {
+        return send(context, request, command, false).await;
+    }
+    // Weights are only stored for a command that will be accepted, which another one of the same client could still change.
+    let _turn = context.coordinator.new_projections.acquire(context.client.0, 1).await;
+    match send(context, request, command.clone(), true).await? {
+        Ok(Done { first_command: None, .. }) => {}
+        refused_or_repeated => return Ok(refused_or_repeated),
+    }
+    for projection in &projections {
+        Box::pin(model_files::store(context, projection)).await?;
+    }
+    send(context, request, command, false).await
+}
+
+async fn send(
+    context: &Context,
+    request: Option<&RequestIdentity>,
+    command: Command,
+    dry_run: bool,
+) -> Result<Result<Done, MetadataRefusal>, ApiError> {
+    let (quotas, client) = (Some(context.coordinator.limits.quotas.into()), context.client.0);
     let command = Some(MetadataCommand { command: Some(command), request: request.cloned() });
-    let request = node::ProposeMetadataRequest { command };
+    let request = node::ProposeMetadataRequest { command, quotas, client, dry_run };
     let answer = call_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
     let node::MetadataOutcome { outcome, first_command, job_id, .. } = answer.outcome.unwrap_or_default();
     match outcome {

@@ -1,9 +1,7 @@
 //! Turns refusals of the metadata group into errors.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{
-    MAX_COLLECTIONS, MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_PROJECTIONS, MAX_VECTOR_FIELDS,
-};
+use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_proto::internal::v1::MetadataRefusal;
 
 use crate::cluster_map::cache::unknown_collection;
@@ -16,7 +14,6 @@ pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
         MetadataRefusal::CollectionDeleting => {
             (Reason::CollectionDeleting, format!("collection {collection:?} is still being deleted"))
         }
-        MetadataRefusal::TooManyCollections => return too_many(MAX_COLLECTIONS),
         MetadataRefusal::IsAlias => {
             let problem = "is an alias; this call needs the collection's own name";
             return ApiError::field("collection", problem).with("collection", collection);
@@ -27,11 +24,6 @@ pub(crate) fn refused(refusal: MetadataRefusal, collection: &str) -> ApiError {
         other => return of_fields(other, collection),
     };
     ApiError::new(reason, text).with("collection", collection)
-}
-
-pub(crate) fn too_many(most: usize) -> ApiError {
-    let text = format!("the cluster already has the maximum of {most} collections");
-    ApiError::new(Reason::TooManyCollections, text).with_limit("max-collections", most)
 }
 
 /// The error for a client who wanted to change the fields of `collection`.
@@ -53,12 +45,9 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
             "has a learned field or a subscription that needs this one: drop that first (`omma collection get` and `omma subscription list` show them)",
         ),
         MetadataRefusal::TooManyProjections => {
-            let (count, mib) = (MAX_PROJECTIONS.0, MAX_PROJECTIONS.1 >> 20);
-            let own = MAX_PROJECTION_BYTES_OF_COLLECTION >> 20;
-            let limits =
-                format!("a cluster has at most {count} projections of {mib} MiB together, and a collection {own} MiB");
-            let text = format!("{limits}: drop a learned field");
-            return ApiError::new(Reason::TooManyCollections, text).with_limit("projections", count);
+            let most = MAX_PROJECTION_BYTES_OF_COLLECTION;
+            let text = format!("the projections of a collection have at most {} MiB: drop a learned field", most >> 20);
+            return ApiError::new(Reason::QuotaExceeded, text).with_limit("projection bytes", most);
         }
         MetadataRefusal::ModelNotFound => (Reason::ModelNotFound, "cannot get the model: it was deleted just now"),
         MetadataRefusal::TooManyFields => {
@@ -74,12 +63,6 @@ fn of_fields(refusal: MetadataRefusal, collection: &str) -> ApiError {
 
 /// The error for a refusal that is not about what the client named.
 pub(crate) fn other_refusal(refusal: MetadataRefusal) -> ApiError {
-    if refusal == MetadataRefusal::TooManyJobs {
-        return ApiError::new(
-            Reason::Overloaded,
-            "too many jobs have not ended: wait for some, or cancel them (`omma jobs`)",
-        );
-    }
     if refusal == MetadataRefusal::NoCluster {
         return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");
     }

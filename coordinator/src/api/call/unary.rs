@@ -16,6 +16,7 @@ use super::{Api, RpcResult};
 use crate::access::{AuditEvent, CANCELLED, RefusalCost, Scope};
 use crate::cluster_map::Collection;
 use crate::context::Context;
+use crate::metrics::count_request;
 use crate::validate;
 
 /// Says what a message concerns.
@@ -55,6 +56,7 @@ where
     let answer = answer.and_then(check_size);
     log(rpc, begun.elapsed(), answer.as_ref().err());
     event.outcome = answer.as_ref().err().map_or("OK", |e| e.reason.name());
+    count_request(context.caller.tenant.as_deref(), event.outcome);
     drop(event);
     if let Err(error) = &answer {
         context.delay_refusal(RefusalCost::of(error, bytes)).await;

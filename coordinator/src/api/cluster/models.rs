@@ -2,7 +2,6 @@
 //! get them, and lists a model once the nodes have loaded it.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
@@ -12,17 +11,13 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
 
+use crate::api::call::model_files::{addresses, call};
 use crate::api::call::propose::{propose, refresh_map};
 use crate::api::call::refusals::other_refusal;
 use crate::api::call::request_id::identity;
-use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::error::{CallError, RetryAction};
-use crate::node_client::NodeRequest;
 use crate::validate;
-
-/// A node that takes longer to store a part, or to say how far it is with a model, counts as unreachable.
-const NODE_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(crate) async fn list(context: Context, _: pb::ListModelsRequest) -> Result<pb::ListModelsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
@@ -36,7 +31,8 @@ pub(crate) async fn upload(
     part: pb::UploadModelFileRequest,
 ) -> Result<pb::UploadModelFileResponse, ApiError> {
     model_files::check_part(&part)?;
-    let (map, request) = (context.cluster().map().await?, node::StoreModelFileRequest { part: Some(part) });
+    let (map, request) =
+        (context.cluster().map().await?, node::StoreModelFileRequest { part: Some(part), client: None });
     let mut unreachable = ApiError::new(Reason::NodeUnreachable, "the cluster has no shard nodes");
     for address in addresses(&map) {
         match call(&context, address, request.clone()).await {
@@ -103,18 +99,15 @@ pub(crate) async fn delete(
     Err(ApiError::new(reason, text).with("model", name))
 }
 
-/// The addresses of the shard nodes, ordered and each once: a node may have replaced another one at its address.
-pub(crate) fn addresses(map: &ClusterMap) -> Vec<&str> {
-    let all: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
-    all.into_iter().collect()
-}
-
-pub(crate) async fn call<R: NodeRequest>(
-    context: &Context,
-    address: &str,
-    request: R,
-) -> Result<R::Response, CallError> {
-    context.cluster().nodes.get(address)?.call(context.deadline.within(NODE_TIMEOUT), request).await
+/// Deletes the models of fields that are gone, unless others use them. They are the cluster's, so they stay after a tenant's request.
+pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
+    let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
+    for name in names {
+        if context.caller.has_all_collections() && !name.is_empty() {
+            // A refusal says that it is needed. After a failure, `omma model delete` can still delete it.
+            let _ = propose(context, None, Command::DeleteModel(node::DeleteModel { name: name.clone() })).await;
+        }
+    }
 }
 
 /// Whether the node has answered with an error.
@@ -144,7 +137,7 @@ fn find(listed: &[pb::Model], wanted: &pb::Model) -> Result<Option<pb::Model>, A
 
 fn too_many() -> ApiError {
     let text = format!("the cluster already has the maximum of {MAX_MODELS} models");
-    ApiError::new(Reason::TooManyCollections, text).with_limit("models", MAX_MODELS)
+    ApiError::new(Reason::QuotaExceeded, text).with_limit("models", MAX_MODELS)
 }
 
 /// Counts the answers of all nodes. Also returns the vector space once all that answer have it, and these are a majority.
@@ -217,6 +210,6 @@ mod tests {
         }
         assert!(of(model("one", "2", &["g"])).unwrap_err().contains("another name"));
         let full = vec![model("one", "1", &["f"]); MAX_MODELS];
-        assert_eq!(find(&full, &model("two", "", &["g"])).unwrap_err().reason, Reason::TooManyCollections);
+        assert_eq!(find(&full, &model("two", "", &["g"])).unwrap_err().reason, Reason::QuotaExceeded);
     }
 }

@@ -2,7 +2,6 @@
 //! and after.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_ALIASES;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
 use omma_proto::v1 as pb;
@@ -50,10 +49,6 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
             // Somebody else has just changed the alias, so the rights are checked again.
             Err(MetadataRefusal::StaleEpoch) => {}
             Err(refusal @ MetadataRefusal::CollectionExists) => return Err(refused(refusal, &name)),
-            Err(MetadataRefusal::TooManyAliases) => {
-                let text = format!("the cluster already has the maximum of {MAX_ALIASES} aliases");
-                return Err(ApiError::new(Reason::TooManyCollections, text).with_limit("aliases", MAX_ALIASES));
-            }
             Err(refusal) => return Err(refused(refusal, &collection)),
         }
     }

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_COLLECTIONS, MAX_FIELDS};
+use omma_common::limits::MAX_FIELDS;
 use omma_common::models::whole_space;
 use omma_common::schema::{Schema, source};
 use omma_proto::internal::v1::FieldSource;
 use omma_proto::v1 as pb;
 
-use super::projections;
-use crate::api::call::refusals::too_many;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::validate::{self, Surroundings};
@@ -31,25 +29,18 @@ impl Means {
         Ok(Self { map, sources })
     }
 
-    /// Checks a new field of `collection`, and completes it. The weights of a projection go to the shard nodes. `path` is the
-    /// field's place in the request, with a dot.
-    pub(crate) async fn field(
-        &self,
-        context: &Context,
-        path: &str,
-        new: pb::Field,
-        collection: &pb::Collection,
-    ) -> Result<pb::Field, ApiError> {
-        let mut new = validate::new_field(
-            path,
-            new,
-            Surroundings { collection, models: &self.map.models, sources: &self.sources },
-        )?;
-        if let Some(projection) = &mut new.projection {
-            Box::pin(projections::store(context, projection)).await?;
-        }
-        Ok(new)
+    /// Checks a new field of `collection`, and completes it. `path` is the field's place in the request, with a dot.
+    pub(crate) fn field(&self, path: &str, new: pb::Field, collection: &pb::Collection) -> Result<pb::Field, ApiError> {
+        validate::new_field(path, new, Surroundings { collection, models: &self.map.models, sources: &self.sources })
     }
+}
+
+/// Checks that the caller may give a collection to `tenant`, who is then charged with it.
+pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Result<(), ApiError> {
+    validate::collection_name(path, tenant)?;
+    let denied =
+        || ApiError::new(Reason::PermissionDenied, "only an admin of all collections may choose the tenant of one");
+    context.caller.has_all_collections().then_some(()).ok_or_else(denied)
 }
 
 /// Checks a new collection, and completes it. Unless one of its fields is a vector, it gets one of its `vector_space`, or else of the
@@ -63,12 +54,11 @@ pub(crate) async fn collection(
     validate::picture_url(&format!("{path}picture_url"), &new.picture_url)?;
     validate::expiry_attribute(&format!("{path}expiry_attribute"), &new.expiry_attribute)?;
     validate::at_most(&format!("{path}fields"), ["has", "entries"], new.fields.len(), "fields", MAX_FIELDS)?;
-    let means = Means::read(context, &new.fields).await?;
-    let (most, known) = (context.coordinator.limits.max_collections, &means.map.collections);
-    // The metadata group enforces its own limit exactly, and must accept the retry of a successful creation.
-    if most < MAX_COLLECTIONS && known.len() >= most && !known.contains_key(&new.name) {
-        return Err(too_many(most));
+    match context.caller.tenant_for(&new.name) {
+        own if new.tenant.is_empty() || new.tenant == own => new.tenant = own.to_owned(),
+        _ => check_tenant(context, &format!("{path}tenant"), &new.tenant)?,
     }
+    let means = Means::read(context, &new.fields).await?;
     let given = std::mem::take(&mut new.fields).into_iter().enumerate();
     let mut wanted = Vec::from_iter(given.map(|(i, field)| (format!("{path}fields[{i}]."), field)));
     if !wanted.iter().any(|(_, field)| ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str())) {
@@ -82,7 +72,7 @@ pub(crate) async fn collection(
         wanted.insert(0, (path.to_owned(), pb::Field { vector_space: Some(space), ..Default::default() }));
     }
     for (path, field) in wanted {
-        let field = means.field(context, &path, field, &new).await?;
+        let field = means.field(&path, field, &new)?;
         if Schema::from(&new).added().any(|earlier| earlier.name == field.name || earlier.is_twin_of(&field)) {
             return Err(ApiError::field(path.trim_end_matches('.'), "has the name or the model of an earlier one"));
         }

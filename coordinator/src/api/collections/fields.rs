@@ -13,6 +13,7 @@ use super::define::Means;
 use crate::api::call::propose::change;
 use crate::api::call::refusals::refused;
 use crate::api::call::request_id::identity;
+use crate::api::cluster::models;
 use crate::api::subscriptions::manage::announce;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
@@ -38,7 +39,7 @@ pub(super) async fn add_once(
     let new = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
     let means = Means::read(context, std::slice::from_ref(&new)).await?;
     let collection = means.map.collection(&name).ok_or_else(|| unknown_collection(&name))?;
-    let new = means.field(context, "field.", new, &collection.entry).await?;
+    let new = means.field("field.", new, &collection.entry)?;
     Box::pin(check_unused(context, collection, &new)).await?;
     let add = node::AddField { collection: name.clone(), field: Some(new), time: Some(SystemTime::now().into()) };
     let done = change(context, identity, &name, Command::AddField(add)).await?;
@@ -71,8 +72,11 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     if watched.flat_map(|entry| &entry.filter).any(|own| filter::find_attribute(own, |one| one == field).is_some()) {
         return Err(refused(node::MetadataRefusal::FieldNeeded, &name));
     }
+    let dropped =
+        map.collection(&name).and_then(|known| known.entry.fields.iter().find(|own| own.name == field).cloned());
     let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
     let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
+    models::release(&context, dropped.as_slice()).await;
     // Filters see its values until the groups know. A group that is away finds out by itself.
     if filtered.is_some()
         && let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid)

@@ -8,7 +8,6 @@ use omma_common::schema::FieldView;
 use omma_common::vector::to_bytes;
 use omma_learn::{Chosen, Method};
 use omma_proto::v1 as pb;
-use tokio::sync::Semaphore;
 
 use super::fields;
 use crate::api::call::request_id::identity;
@@ -19,8 +18,6 @@ use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 use crate::validate;
 
-/// One request of a process learns at a time: it takes a core for seconds, and hundreds of megabytes.
-static LEARNING: Semaphore = Semaphore::const_new(1);
 const USUAL_NAME: &str = "learned";
 
 pub(crate) async fn learn(
@@ -41,7 +38,9 @@ pub(crate) async fn learn(
     }
     let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
     let (input, freshness) = (input(collection, &request.input)?, Freshness::linearizable());
-    let turn = LEARNING.acquire().await.map_err(|closed| ApiError::new(Reason::Internal, closed.to_string()))?;
+    let busy =
+        || ApiError::new(Reason::Overloaded, "too many requests of this client wait to learn: send fewer at once");
+    let turn = context.coordinator.learning.acquire(context.client.0).await.ok_or_else(busy)?;
     let reader = GroupReader { context: &context, collection, freshness: &freshness };
     let (classes, mut answer) = Box::pin(labels::read(reader, input, &request)).await?;
     let all_classes = request.all_classes;

@@ -17,7 +17,7 @@ use super::define;
 use crate::api::call::propose::{Done, change, propose, refresh_map};
 use crate::api::call::refusals::{not_created, refused};
 use crate::api::call::request_id::identity;
-use crate::api::cluster::status;
+use crate::api::cluster::{models, status};
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -39,6 +39,7 @@ pub(crate) async fn create(
         keep_gps,
         picture_url,
         expiry_attribute,
+        tenant,
         request_id: _,
     } = request;
     validate::collection_name("collection", &name)?;
@@ -57,6 +58,7 @@ pub(crate) async fn create(
         keep_gps,
         picture_url,
         expiry_attribute,
+        tenant,
         ..Default::default()
     };
     let collection = Some(Box::pin(define::collection(&context, "", wanted)).await?);
@@ -108,6 +110,7 @@ pub(crate) async fn update(
     validate::collection_name("collection", &request.collection)?;
     validate::picture_url("picture_url", request.picture_url.as_deref().unwrap_or_default())?;
     validate::expiry_attribute("expiry_attribute", request.expiry_attribute.as_deref().unwrap_or_default())?;
+    request.tenant.iter().try_for_each(|tenant| define::check_tenant(&context, "tenant", tenant))?;
     request.default_field.iter().try_for_each(|name| validate::collection_name("default_field", name))?;
     let identity = identity(&context, &request, &request.request_id)?;
     let pb::UpdateCollectionRequest {
@@ -116,6 +119,7 @@ pub(crate) async fn update(
         picture_url,
         default_field,
         keep_gps,
+        tenant,
         request_id: _,
     } = request;
     let map = context.cluster().map().await?;
@@ -123,7 +127,8 @@ pub(crate) async fn update(
     if namesake.is_some_and(FieldView::is_scalar) {
         return Err(ApiError::field("expiry_attribute", "is the name of a field that Omma computes: choose another"));
     }
-    let update = node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_field, keep_gps };
+    let update =
+        node::UpdateCollection { name: name.clone(), expiry_attribute, picture_url, default_field, keep_gps, tenant };
     let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse { collection: Some(done.collection) })
 }
@@ -192,7 +197,11 @@ async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(
         let (collection_uid, last_group_id) = (collection.entry.uid, told.last().copied().unwrap_or_default());
         let remove = Command::RemoveCollection(node::RemoveCollection { collection_uid, last_group_id });
         match propose(context, None, remove).await? {
-            Ok(_) | Err(MetadataRefusal::CollectionNotFound) => return Ok(()),
+            Ok(removed) => {
+                models::release(context, &removed.collection.fields).await;
+                return Ok(());
+            }
+            Err(MetadataRefusal::CollectionNotFound) => return Ok(()),
             // A new round starts only when groups were added, and the deadline ends the loop.
             Err(MetadataRefusal::StaleEpoch) => {}
             Err(refusal) => return Err(refused(refusal, &collection.entry.name)),
@@ -210,7 +219,7 @@ mod tests {
             (MetadataRefusal::CollectionExists, Reason::CollectionExists),
             (MetadataRefusal::CollectionNotFound, Reason::CollectionNotFound),
             (MetadataRefusal::CollectionDeleting, Reason::CollectionDeleting),
-            (MetadataRefusal::TooManyCollections, Reason::TooManyCollections),
+            (MetadataRefusal::TooManyProjections, Reason::QuotaExceeded),
             (MetadataRefusal::NoCluster, Reason::ClusterForming),
             (MetadataRefusal::Unspecified, Reason::Internal),
         ] {

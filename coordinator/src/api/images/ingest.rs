@@ -40,6 +40,8 @@ use crate::api::call::RpcResult;
 use crate::context::{Context, deadline_of};
 use crate::validate;
 
+/// Memory of the task and the call that write one image, however small that is.
+const BYTES_OF_WRITE: usize = 128 << 10;
 /// Interval of checks of a caller's credentials.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 /// Images that are written at once when a stream begins.
@@ -263,7 +265,7 @@ impl Ingest {
             since: Some(Instant::now()),
             // There was enough memory before the message was read. If another stream has used it since, this is not an
             // error.
-            _memory: context.coordinator.clients.memory.take(context.client.0, bytes),
+            _memory: context.coordinator.clients.memory.take(context.client.0, bytes + BYTES_OF_WRITE),
         };
         // Each image has its own trace, because a stream may have millions.
         let span = tracing::debug_span!(parent: None, "ingest image");

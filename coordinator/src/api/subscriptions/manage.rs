@@ -218,11 +218,10 @@ pub(crate) fn error(refusal: MetadataRefusal, collection: &Collection, name: &st
         }
         MetadataRefusal::TooManySubscriptions => {
             let mib = MAX_SUBSCRIPTION_BYTES >> 20;
-            let limits =
-                format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together, and the cluster {} MiB", 2 * mib);
+            let limits = format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together");
             let text =
                 format!("collection {collection:?} has no room for a subscription, so delete one first: {limits}");
-            return ApiError::new(Reason::TooManySubscriptions, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
+            return ApiError::new(Reason::QuotaExceeded, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
         }
         other => return refused(other, collection),
     };

@@ -81,6 +81,7 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
     let quantization = one_of(rng, [Quantization::I8, Quantization::I16]);
     let picture_url = format!("https://pictures.example/{{id}}?{}", text(rng, 990));
     CollectionOptions {
+        tenant: ["", "acme"][rng.random_range(0..2)].to_owned(),
         vector_space: (n > 1).then_some(space),
         fields: Vec::new(),
         quantization: if quantized { quantization } else { Quantization::Unspecified },

@@ -26,6 +26,7 @@ pub(in crate::images) struct BackupSnapshot {
 
 struct Open {
     snapshot: Arc<BackupSnapshot>,
+    tenant: u64,
     last_used: Instant,
     /// Its last page was read. It only stays in case that answer was lost.
     finished: bool,
@@ -41,13 +42,12 @@ impl Backups {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Keeps a snapshot, and returns its id. One collection gets at most half of the free ones, so that others can get one.
-    pub(in crate::images) fn open(&self, snapshot: BackupSnapshot) -> Result<u64, StateError> {
+    /// Keeps a snapshot, and returns its id. One tenant gets at most half of the free ones, so that others can get one.
+    pub(in crate::images) fn open(&self, snapshot: BackupSnapshot, tenant: u64) -> Result<u64, StateError> {
         self.drop_idle();
-        let (mut all, uid) = (self.0.lock(), snapshot.collection.uid);
+        let mut all = self.0.lock();
         let has_room = |all: &HashMap<u64, Open>| {
-            all.values().filter(|other| other.snapshot.collection.uid == uid).count()
-                < MAX_SNAPSHOTS.saturating_sub(all.len())
+            all.values().filter(|other| other.tenant == tenant).count() < MAX_SNAPSHOTS.saturating_sub(all.len())
         };
         if !has_room(&all) {
             all.retain(|_, open| !open.finished);
@@ -56,7 +56,7 @@ impl Backups {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let id = rand::random_range(1..u64::MAX);
-        all.insert(id, Open { snapshot: Arc::new(snapshot), last_used: Instant::now(), finished: false });
+        all.insert(id, Open { snapshot: Arc::new(snapshot), tenant, last_used: Instant::now(), finished: false });
         Ok(id)
     }
 

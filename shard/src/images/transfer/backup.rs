@@ -18,7 +18,11 @@ use crate::images::{Document, schema_of};
 impl ImageState {
     /// Takes a backup snapshot of the fields that a header has. The caller adds the node id. Fails if the group knows of a later
     /// change of the fields.
-    pub fn backup_snapshot(&self, header: &GroupRequestHeader) -> Result<BeginGroupBackupResponse, StateError> {
+    pub fn backup_snapshot(
+        &self,
+        header: &GroupRequestHeader,
+        tenant: u64,
+    ) -> Result<BeginGroupBackupResponse, StateError> {
         let Moment { applied: applied_index, table, collection, .. } = self.data().moment(header.collection_uid)?;
         let (names, own): (BTreeMap<_, _>, _) =
             (Schema::from(header).all().map(|field| (field.id, field.name.clone())).collect(), schema_of(&collection));
@@ -28,7 +32,7 @@ impl ImageState {
             return Err(StateError::FieldDropped);
         }
         let image_count = collection.image_count;
-        let backup_id = self.inner.backups.open(BackupSnapshot { table, collection, names })?;
+        let backup_id = self.inner.backups.open(BackupSnapshot { table, collection, names }, tenant)?;
         Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index, image_count })
     }
 
@@ -87,7 +91,7 @@ mod tests {
     }
 
     fn begin(state: &ImageState) -> Result<BeginGroupBackupResponse, StateError> {
-        state.backup_snapshot(&header(DIMENSION, FIRST, &[FIRST]))
+        state.backup_snapshot(&header(DIMENSION, FIRST, &[FIRST]), 0)
     }
 
     fn read_all(

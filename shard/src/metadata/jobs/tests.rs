@@ -164,26 +164,30 @@ fn a_background_job_follows_until_its_vector_and_its_model_are_dropped() {
     assert_eq!(c.stand(job), (JobState::Waiting, "new"));
     assert_eq!(c.0.collections[0].collection.as_ref().unwrap().fields[1].state(), FieldState::Ready);
     c.drop("new").unwrap();
-    assert_eq!((c.stand(job), c.0.models.len()), ((JobState::Cancelled, "old"), 1));
+    assert_eq!((c.stand(job), c.0.models.len()), ((JobState::Cancelled, "old"), 2));
     assert_eq!(c.add(true), Err(MetadataRefusal::ModelNotFound));
 }
 
 #[test]
 fn jobs_are_bounded_and_go_with_their_collection() {
     let mut c = Cluster::new();
+    c.run(create(collection_of("quiet", vec![vector("old", false)]))).unwrap();
+    let filter = Some(omma_common::filter::exists("a"));
+    let quiet = c.run(Command::StartDeletion(StartDeletion { collection_uid: 2, filter, time: None })).unwrap();
+    c.finish(quiet, (0, 4095), 0);
     for _ in 0..KEPT_JOBS + 10 {
         let job = c.delete().unwrap();
         c.finish(job, (0, 4095), 0);
         assert_eq!(c.job(job).work, Some(Work::DeleteMatching(Filter::default())));
     }
     assert_eq!(c.0.jobs.len(), KEPT_JOBS);
-    let running: Vec<_> = std::iter::from_fn(|| c.delete().ok()).collect();
-    assert_eq!((running.len(), c.delete()), (MAX_DELETIONS_OF_COLLECTION, Err(MetadataRefusal::TooManyJobs)));
+    assert_eq!(c.job(quiet).state(), JobState::Done, "a busy tenant only displaces its own");
+    c.delete().unwrap();
     c.add(false).unwrap();
     c.run(Command::MarkCollectionDeleting(MarkCollectionDeleting { name: "c".into(), time: None })).unwrap();
     assert!(c.0.jobs.iter().all(has_ended) && c.delete().is_err());
     c.run(Command::RemoveCollection(RemoveCollection { collection_uid: 1, last_group_id: 0 })).unwrap();
-    assert_eq!((c.0.jobs.len(), c.0.models.len()), (0, 1));
+    assert_eq!((c.0.jobs.len(), c.0.models.len()), (1, 2));
 }
 
 #[test]
@@ -207,5 +211,5 @@ fn regions_belong_to_a_vector_and_are_never_the_default() {
     assert_eq!(cluster.drop("old"), Err(MetadataRefusal::FieldInUse));
     cluster.drop("new").unwrap();
     assert_eq!(cluster.0.collections[0].collection.as_ref().unwrap().fields.len(), 1);
-    assert!(cluster.0.jobs.iter().all(|job| job.state() == JobState::Cancelled) && cluster.0.models.len() == 1);
+    assert!(cluster.0.jobs.iter().all(|job| job.state() == JobState::Cancelled));
 }

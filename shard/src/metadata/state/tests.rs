@@ -101,6 +101,7 @@ fn an_update_changes_one_collection_once() {
     let expiring = |name| testing::create(Collection { expiry_attribute: "until".into(), ..testing::collection(name) });
     let update = || {
         Command::UpdateCollection(UpdateCollection {
+            tenant: None,
             name: "a".into(),
             expiry_attribute: Some("end".into()),
             picture_url: None,

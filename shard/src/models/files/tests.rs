@@ -91,3 +91,15 @@ fn a_file_that_arrives_just_before_its_model_is_dropped_goes_at_once() {
     files.sweep(&none, &none, now);
     assert!(!files.has(digest(b"late"), 4));
 }
+
+#[test]
+fn a_client_that_leaves_projections_behind_only_locks_itself_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = ModelFiles::open(folder.path(), DiskSpace::unchecked());
+    let send = |client: u8, n: u8, bytes| files.store_for(Some(client.into()), &part(&[client, n], 0..bytes));
+    let until_refused = |client, bytes| (0..99).take_while(|n| send(client, *n, bytes).is_ok()).count();
+    assert_eq!((until_refused(1, 2), until_refused(2, 1)), MAX_OF_CLIENT);
+    send(3, 0, 2).unwrap();
+    files.sweep(&[blake3::hash(&[1, 0]).into()].into(), &HashSet::new(), Instant::now());
+    assert!(send(1, 100, 2).is_ok() && send(1, 101, 2).is_err(), "a field has taken over one of its files");
+}

@@ -1,0 +1,155 @@
+//! The calls with which a tenant uses up something. Each gets a number, and spreads over the tenant's keys and collections by it.
+
+use std::any::Any;
+
+use anyhow::{Result, ensure};
+use omma_common::filter::exists;
+use omma_common::vector::to_bytes;
+use omma_integration_tests::client::{by_vector, picture_image, vector_image};
+use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::vectors::{generator, unit_vector};
+use omma_proto::attributes::string;
+use omma_proto::v1::backup_service_client::BackupServiceClient;
+use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
+use omma_proto::v1::query::Target;
+use omma_proto::v1::*;
+
+use super::{PATIENCE, Tenant};
+
+/// That of the built-in model.
+const DIMENSION: usize = 1280;
+/// The collections that each tenant begins with.
+pub(super) const COLLECTIONS: usize = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Call {
+    CreateCollection,
+    SetAlias,
+    /// It waits for good, because no image has a thumbnail.
+    AddField,
+    AddBackgroundField,
+    /// With so many rows.
+    AddProjection(usize),
+    DeleteMatching,
+    FindDuplicates,
+    /// With a filter of so many bytes.
+    Subscribe(usize),
+    Follow,
+    BeginBackup,
+    Learn,
+    /// So many embeddings, each with an attribute of so many bytes.
+    Put(usize, usize),
+    /// The same image again and again.
+    Overwrite,
+    PutPicture,
+    Search,
+    SearchByPicture,
+    SearchByWords,
+    /// A picture that is padded to 15 MiB.
+    SendMuch,
+}
+
+fn embedding(n: usize) -> Vec<f32> {
+    unit_vector(&mut generator(69, n as u64), DIMENSION)
+}
+
+impl Tenant {
+    /// Returns what must be kept for the call to go on.
+    pub(super) async fn call(&self, call: Call, n: usize) -> Result<Option<Box<dyn Any>>> {
+        let (client, collection) = (self.client(n), self.collection(n % COLLECTIONS));
+        let picture = || jpeg(&draw(n as u64, 64, 64), 80);
+        let sharpness = Field { source: "sharpness".into(), ..Field::default() };
+        match call {
+            Call::CreateCollection => _ = client.create(&self.collection(COLLECTIONS + n), Some(2)).await?,
+            Call::SetAlias => {
+                let request =
+                    SetAliasRequest { alias: self.collection(COLLECTIONS + n), collection, ..Default::default() };
+                client.collections().set_alias(request).await?;
+            }
+            Call::AddField => self.add_field(n, sharpness).await?,
+            Call::AddBackgroundField => self.add_field(n, Field { background: true, ..sharpness }).await?,
+            Call::AddProjection(rows) => self.add_field(n, projection(n, rows)).await?,
+            Call::DeleteMatching => {
+                let request =
+                    DeleteMatchingImagesRequest { collection, filter: Some(exists("none")), ..Default::default() };
+                let job = client.images().delete_matching_images(request).await?.into_inner().job;
+                client.wait_for_job(job.unwrap_or_default().job_id, PATIENCE).await?;
+            }
+            Call::FindDuplicates => {
+                let request = FindDuplicatesRequest { collection, ..Default::default() };
+                let job = DuplicateServiceClient::new(client.link()).find_duplicates(request).await?.into_inner().job;
+                client.wait_for_job(job.unwrap_or_default().job_id, PATIENCE).await?;
+            }
+            Call::Subscribe(bytes) => self.subscribe(n, bytes).await?,
+            Call::Follow => {
+                let request = FollowEventsRequest {
+                    collection: self.collection(0),
+                    subscription: "s0".into(),
+                    ..Default::default()
+                };
+                return Ok(Some(Box::new(client.subscriptions().follow_events(request).await?)));
+            }
+            Call::BeginBackup => {
+                let request = BeginBackupRequest { collection, ..Default::default() };
+                BackupServiceClient::new(client.link()).begin_backup(request).await?;
+            }
+            Call::Learn => {
+                let (collection, label_attribute) = (self.collection(0), "label".into());
+                let request =
+                    LearnProjectionRequest { collection, label_attribute, dry_run: true, ..Default::default() };
+                client.collections().learn_projection(request).await?;
+            }
+            Call::Put(count, bytes) => {
+                self.put(n, (0..count).map(|i| labelled(n * count + i, bytes)).collect()).await?
+            }
+            Call::Overwrite => self.put(n, vec![vector_image("same", embedding(n))]).await?,
+            Call::PutPicture => self.put(n, vec![picture_image("picture", picture()?)]).await?,
+            Call::Search => _ = client.search(&collection, by_vector(&embedding(n)), 100).await?,
+            Call::SearchByPicture => _ = client.search(&collection, Target::Picture(picture()?), 1).await?,
+            Call::SearchByWords => _ = client.search(&collection, Target::Text("dog".into()), 1).await?,
+            Call::SendMuch => {
+                let padded = [&picture()?[..], &vec![0; 15 << 20]].concat();
+                client.search(&collection, Target::Picture(padded.into()), 1).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn add_field(&self, n: usize, field: Field) -> Result<()> {
+        let field = Some(Field { name: format!("field{n}"), ..field });
+        let request = AddFieldRequest { collection: self.collection(n % COLLECTIONS), field, ..Default::default() };
+        Ok(self.client(n).collections().add_field(request).await.map(drop)?)
+    }
+
+    /// The subscription matches every image with a label.
+    async fn subscribe(&self, n: usize, bytes: usize) -> Result<()> {
+        let request = CreateSubscriptionRequest {
+            collection: self.collection(n % COLLECTIONS),
+            subscription: format!("s{n}"),
+            embedding: Some(Embedding { values: embedding(n) }),
+            min_score: Some(-1.0),
+            filter: Some(omma_common::filter::parse(&format!("label != '{}'", "y".repeat(bytes)))?),
+            ..Default::default()
+        };
+        Ok(self.client(n).subscriptions().create_subscription(request).await.map(drop)?)
+    }
+
+    async fn put(&self, n: usize, images: Vec<NewImage>) -> Result<()> {
+        let results = self.client(n).put(&self.collection(n % COLLECTIONS), images).await?.results;
+        let error = results.into_iter().find_map(|result| result.error);
+        ensure!(error.is_none(), "{error:?}");
+        Ok(())
+    }
+}
+
+/// An image of one of four classes, whose names have about so many bytes.
+fn labelled(n: usize, bytes: usize) -> NewImage {
+    let attributes = [("label".to_owned(), string(format!("{}{}", n % 4, "x".repeat(bytes))))].into();
+    NewImage { attributes, ..vector_image(&format!("i{n}"), embedding(n)) }
+}
+
+pub(super) fn projection(n: usize, rows: usize) -> Field {
+    let weights = to_bytes(&Vec::from_iter((0..=rows).flat_map(|row| embedding(1000 + n + row))));
+    let projection = Some(Projection { weights, ..Projection::default() });
+    Field { input: "efficientnet-lite0".into(), projection, ..Field::default() }
+}
