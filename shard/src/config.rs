@@ -176,8 +176,8 @@ pub struct EncoderArgs {
     /// Largest accepted picture, in pixels. If left out: 64,000,000, or less if --memory-limit-mib is too small for that.
     #[arg(long, value_name = "PIXELS")]
     pub max_picture_pixels: Option<u64>,
-    /// Pictures of one client that are decoded at once, or processed by the model on a CPU; the number of cores if left out.
-    /// One more thread serves the other clients.
+    /// Pictures of one tenant that are decoded at once, or processed by the model on a CPU; the number of cores if left out.
+    /// One more thread serves the other tenants.
     #[arg(long, value_name = "THREADS")]
     pub decode_threads: Option<usize>,
     /// Memory that decoding may use in total, in MiB. Pictures that need more wait. If left out: 1024, or half of
@@ -187,13 +187,9 @@ pub struct EncoderArgs {
     /// Give up on a picture that takes longer than this to decode, in seconds.
     #[arg(long, default_value_t = EncoderConfig::default().decode_timeout.as_secs(), value_name = "SECONDS")]
     pub max_decode_seconds: u64,
-    /// Most pictures that may wait for the encoder. More are refused.
+    /// Most pictures that may wait for the encoder. One tenant gets half, and for its writes a third.
     #[arg(long, default_value_t = EncoderConfig::default().queue, value_name = "PICTURES")]
     pub max_encoder_queue: usize,
-    /// Refuse a query's picture at once if it would wait longer than this for the encoder, in milliseconds. Under sustained
-    /// overload by one client, that client's limit drops to a fifth.
-    #[arg(long, default_value_t = EncoderConfig::default().urgent_wait.as_millis() as u64, value_name = "MILLISECONDS")]
-    pub max_encoder_wait_millis: u64,
     /// Model sessions that run at once; chosen to suit the device if left out.
     #[arg(long, value_name = "SESSIONS")]
     pub encoder_workers: Option<usize>,
@@ -215,7 +211,6 @@ impl EncoderArgs {
             waiting_bytes: memory.waiting,
             decode_timeout: Duration::from_secs(self.max_decode_seconds.max(1)),
             queue: self.max_encoder_queue,
-            urgent_wait: Duration::from_millis(self.max_encoder_wait_millis),
             // The encoder chooses what is 0.
             decode_threads: self.decode_threads.unwrap_or_default(),
             workers: self.encoder_workers.unwrap_or_default(),

@@ -157,8 +157,11 @@ impl<'a> TermEncoder<'a> {
                 }
             }
             Target::Text(text) => {
-                let request =
-                    node::EncodeTextRequest { text: text.clone(), vector_space_id: base.space_id().to_owned() };
+                let request = node::EncodeTextRequest {
+                    text: text.clone(),
+                    vector_space_id: base.space_id().to_owned(),
+                    client: self.reader.context.client.0,
+                };
                 self.ask(path, "encode the text", request).await
             }
             Target::Picture(picture) => self.picture(path, picture.clone(), *crop).await,

@@ -124,8 +124,7 @@ async fn calls(client: Client, worker: usize, until: Instant) -> Result<usize> {
 /// There is only one node, so that the coordinator cannot use another one. Some calls are always running when a connection ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_coordinator_s_connections_grow_old_without_a_failed_call() -> Result<()> {
-    // A long time limit for the encoder's queue, so that no picture is refused on a busy machine.
-    let flags = ["--max-connection-age-seconds", "1", "--max-encoder-wait-millis", "20000"];
+    let flags = ["--max-connection-age-seconds", "1"];
     let options = ClusterOptions::single("renewal_calls").secured().shard_flags(&flags);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;

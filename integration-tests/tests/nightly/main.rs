@@ -5,6 +5,7 @@ mod broken;
 mod disk_space;
 mod elections;
 mod index_rate;
+mod job_share;
 mod leader_kills;
 mod overload;
 mod power_loss;

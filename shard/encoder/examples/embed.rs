@@ -43,7 +43,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     eprintln!("{:?}", encoder.default_model().info());
     let (runtime, model) = (tokio::runtime::Runtime::new()?, encoder.default_model());
     let Some(texts) = texts else { return runtime.block_on(embed(&encoder, pictures, &out)) };
-    let rows = texts.lines().map(|text| runtime.block_on(model.embed_text(text, Deadline::after(PATIENCE))));
+    let rows = texts.lines().map(|text| runtime.block_on(model.embed_text(text, 0, Deadline::after(PATIENCE))));
     let rows = rows.map(|text| Ok(text?.embedding.ok_or("a text names no known thing")?));
     let rows = rows.collect::<Result<Vec<_>, Box<dyn std::error::Error>>>()?;
     Ok(write_npy(&out, &rows, model.info().dimension as usize)?)

@@ -36,7 +36,7 @@ async fn main() -> Result<()> {
     });
     let pictures = pictures.await?;
     let texts = measure(&queries["texts"], async |text| {
-        Ok(encoder.default_model().embed_text(text, deadline()).await?.embedding.ok_or("no known word")?)
+        Ok(encoder.default_model().embed_text(text, 0, deadline()).await?.embedding.ok_or("no known word")?)
     })
     .await?;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -1,6 +1,8 @@
 //! Verifies matches by their thumbnails. They may be a client's bytes, so each thread has a child process for that.
 
 mod child;
+#[cfg(test)]
+mod queue_tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +15,16 @@ use omma_proto::v1::{BoundingBox, Relation};
 use omma_sandbox::{Clock, Failure, Sandbox, Task};
 use tokio::sync::oneshot;
 
-use crate::error::{late, no_thread, overloaded};
+use crate::error::{late, no_thread};
 use crate::os;
 use crate::pipeline::fair_queue::{FairQueue, Flow};
+use crate::pipeline::job_share;
+use crate::pipeline::places::{Place, Places};
 use child::{Compare, Look, Reply, Request};
 
-/// Most calls that wait. A client that has none among them is still admitted.
-const MAX_WAITING: usize = 256;
+/// Most calls that wait, and most bytes of their thumbnails.
+const MAX_WAITING: usize = 1024;
+const MAX_WAITING_BYTES: usize = 256 << 20;
 /// Most processor time of one call, which usually takes milliseconds.
 const TIME_LIMIT: Duration = Duration::from_secs(20);
 
@@ -56,20 +61,29 @@ struct Call {
     look: Look,
     deadline: Deadline,
     answer: oneshot::Sender<Answer>,
+    _places: [Place; 2],
 }
 
-/// A thread for each core, which clients share fairly. Dropping it ends them.
-pub struct Comparer(Arc<FairQueue<Call>>);
+/// Threads whose time tenants share fairly. One tenant gets one for each core, and one more serves the others. Dropping it ends them.
+pub struct Comparer {
+    queue: Arc<FairQueue<Call>>,
+    calls: Arc<Places>,
+    bytes: Arc<Places>,
+}
 
 impl Comparer {
-    /// Starts the threads; `in_background`: with the lowest priority. Their children start when they are needed.
+    /// Starts the threads; `in_background`: for jobs. Their children start when they are needed.
     ///
     /// # Errors
     /// If a thread cannot be started.
     pub fn start(in_background: bool) -> Result<Self, ApiError> {
-        let comparer = Self(Arc::new(FairQueue::new(usize::MAX)));
-        for number in 0..crate::cores() {
-            let queue = Arc::clone(&comparer.0);
+        let comparer = Self {
+            queue: Arc::new(FairQueue::new(crate::cores())),
+            calls: Places::new(MAX_WAITING, "waiting comparisons", None),
+            bytes: Places::new(MAX_WAITING_BYTES, "bytes of waiting comparisons", None),
+        };
+        for number in 0..=crate::cores() {
+            let queue = Arc::clone(&comparer.queue);
             let thread = std::thread::Builder::new().name(format!("omma-compare-{number}"));
             thread.spawn(move || serve(&queue, in_background)).map_err(no_thread)?;
         }
@@ -114,11 +128,12 @@ impl Comparer {
         client: u64,
         deadline: Deadline,
     ) -> Answer {
-        let (flow, (answer, answered)) = (Flow { client, urgent: false }, oneshot::channel());
-        if !self.0.has_room(flow, MAX_WAITING) {
-            return Err(overloaded());
-        }
-        self.0.push(flow, Call { thumbnail, candidates, look, deadline, answer });
+        let (flow, (answer, answered)) = (Flow { client, urgent: true }, oneshot::channel());
+        let bytes = thumbnail.len() + candidates.iter().map(|one| one.thumbnail.len()).sum::<usize>();
+        self.queue.forget(|call| call.answer.is_closed());
+        // However large a call is, it can be admitted, and leaves room for another.
+        let _places = [self.calls.take(flow, 1)?, self.bytes.take(flow, bytes.min(MAX_WAITING_BYTES / 4))?];
+        self.queue.push(flow.into(), deadline, Call { thumbnail, candidates, look, deadline, answer, _places });
         let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the node is stopping")))
     }
@@ -126,22 +141,22 @@ impl Comparer {
 
 impl Drop for Comparer {
     fn drop(&mut self) {
-        self.0.close();
+        self.queue.close();
     }
 }
 
 fn serve(queue: &FairQueue<Call>, in_background: bool) {
     if in_background {
-        os::take_lowest_priority();
+        os::lower_priority(job_share::NICENESS);
     }
     let mut sandbox = Sandbox::new(Clock::Processor);
-    while let Some((flow, call)) = queue.pop(1, Duration::ZERO).and_then(|mut one| one.pop()) {
+    queue.serve(|flow, call| {
         if !call.answer.is_closed() {
-            let answer = run(&mut sandbox, &call);
+            let core = in_background.then(|| job_share::take_cores(flow.client, 1, call.deadline)).transpose();
+            let answer = core.and_then(|_core| run(&mut sandbox, &call));
             let _ = call.answer.send(answer);
         }
-        queue.done(flow);
-    }
+    });
 }
 
 fn run(sandbox: &mut Sandbox<Compare>, call: &Call) -> Answer {

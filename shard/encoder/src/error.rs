@@ -31,10 +31,6 @@ pub(super) fn late() -> ApiError {
     ApiError::new(Reason::DeadlineExceeded, "the picture was not encoded before the deadline")
 }
 
-pub(super) fn overloaded() -> ApiError {
-    ApiError::new(Reason::Overloaded, "too many pictures wait for the encoder")
-}
-
 pub(super) fn no_thread(error: io::Error) -> ApiError {
     ApiError::new(Reason::Internal, format!("cannot start the encoder's threads: {error}"))
 }

@@ -74,7 +74,7 @@ pub struct EncoderConfig {
     pub max_picture_bytes: usize,
     /// Largest picture, in pixels.
     pub max_picture_pixels: u64,
-    /// Most pictures of one client in decoding at once; on a CPU, in decoding and inference together. The pool has one
+    /// Most pictures of one tenant in decoding at once; on a CPU, in decoding and inference together. The pool has one
     /// thread more. 0: the number of cores.
     pub decode_threads: usize,
     /// Inference sessions, each with its own thread. 0: one on a GPU. On a CPU one per core, or per eight cores for a
@@ -82,11 +82,8 @@ pub struct EncoderConfig {
     pub workers: usize,
     /// Most pictures per run of the model. 0: 1 on a CPU, 32 on a GPU.
     pub max_batch: usize,
-    /// Most pictures in the encoder, waiting or in progress; more are refused.
+    /// Most pictures in the encoder, waiting or in progress. One tenant gets half.
     pub queue: usize,
-    /// Wait limit for pictures of queries: one with a longer estimated wait is refused at once. A client whose queries
-    /// have had a backlog for longer than this gets a fifth of the limit.
-    pub urgent_wait: Duration,
     /// Memory for decoding all pictures, in bytes.
     pub decode_memory: u64,
     /// Most bytes of pictures that wait to be decoded; at least `max_picture_bytes`.
@@ -107,8 +104,7 @@ impl Default for EncoderConfig {
             decode_threads: 0,
             workers: 0,
             max_batch: 0,
-            queue: 256,
-            urgent_wait: Duration::from_millis(500),
+            queue: 1024,
             decode_memory: 1 << 30,
             waiting_bytes: 16 * DEFAULT_MAX_PICTURE_BYTES,
             decode_timeout: Duration::from_secs(10),
@@ -145,7 +141,7 @@ impl Encoder {
         let budget = Arc::new(Budget::new(config.decode_memory));
         let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
         // The pictures of jobs are thumbnails.
-        let for_jobs = EncoderConfig { waiting_bytes: config.max_picture_bytes, ..config.clone() };
+        let for_jobs = EncoderConfig { waiting_bytes: 2 * DEFAULT_MAX_PICTURE_BYTES, ..config.clone() };
         let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;
         let default_model = LoadedModel::open(model, &runtime, &config, [&requests, &jobs])?;
         Ok(Self(Arc::new(Inner { config, runtime, default_model, requests, jobs })))
@@ -202,8 +198,8 @@ impl Encoder {
     /// `thumbnail` is set. Its format is detected from its bytes. It waits in `flow`. Dropping the future cancels the work.
     ///
     /// # Errors
-    /// If the picture cannot be used, or `deadline` passes. `OVERLOADED` if the queue is full, usually at once, but a
-    /// waiting picture may also lose its place to another client's.
+    /// If the picture cannot be used, or `deadline` passes. `OVERLOADED` if the tenant has its share of the queue, or if a query
+    /// would wait too long for its deadline.
     pub async fn encode(
         &self,
         picture: Bytes,
@@ -235,7 +231,7 @@ impl Encoder {
         self.0.requests.encode(picture, models, flow, deadline, order).instrument(span).await
     }
 
-    /// Embeds `picture` for a job, at the lowest priority. Jobs have threads, a queue and sessions of
+    /// Embeds `picture` for a job of `tenant`, at a lower priority. Jobs have threads, a queue and sessions of
     /// their own; the first picture after a pause opens the sessions. Twice as many pictures as cores keep all cores busy.
     ///
     /// # Errors
@@ -244,6 +240,7 @@ impl Encoder {
         &self,
         picture: Bytes,
         model: &LoadedModel,
+        tenant: u64,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
         let models = vec![Arc::clone(&model.0.for_jobs.queue)];
@@ -251,14 +248,14 @@ impl Encoder {
         Ok(self
             .0
             .jobs
-            .encode(picture, models, Flow::COMMON, deadline, order)
+            .encode(picture, models, Flow { client: tenant, urgent: false }, deadline, order)
             .await?
             .embeddings
             .pop()
             .unwrap_or_default())
     }
 
-    /// Decodes a thumbnail: in `flow`, or without one for a job, at the lowest priority. The result has at least the usual size
+    /// Decodes a thumbnail: in `flow`, or without one for a job. The result has at least the usual size
     /// of a thumbnail, unless this one is smaller.
     ///
     /// # Errors

@@ -111,7 +111,7 @@ impl LoadedModel {
             given => given,
         };
         let preprocessing = model.preprocessing.clone();
-        let setup = ModelSetup { preprocessing, dimension: dimension as usize, max_batch, shared_cores };
+        let setup = ModelSetup { preprocessing, dimension: dimension as usize, max_batch, shared_cores, threads };
         let sessions = std::iter::once(first).chain(open_others(runtime, &model, how, workers)?);
         let sessions = sessions.map(|session| Box::new(session) as Box<dyn Infer>).collect();
         let for_requests = Workers::start(requests, setup.clone(), sessions)?;
@@ -137,8 +137,8 @@ impl LoadedModel {
     ///
     /// # Errors
     /// If the text is unusable, the text tower is missing, overloaded or failed, or `deadline` has passed.
-    pub async fn embed_text(&self, text: &str, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
-        self.0.texts.embed(text, deadline).await
+    pub async fn embed_text(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
+        self.0.texts.embed(text, tenant, deadline).await
     }
 
     /// Counters since it was loaded, of requests and jobs together.

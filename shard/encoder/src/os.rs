@@ -4,14 +4,12 @@
 
 use std::time::Duration;
 
-/// From now on this thread, and every thread that it starts, has the greatest niceness: it gets a seventieth of the time of a
-/// thread that competes with it. `SCHED_IDLE` lets others run no sooner, and would keep them waiting five times as long for a
-/// lock that this thread holds.
-pub(crate) fn take_lowest_priority() {
+/// Adds to the niceness of this thread, and of every thread and process that it starts from now on.
+pub(crate) fn lower_priority(by: i32) {
     if cfg!(target_os = "linux") {
         // The usual slice: a long one would also mean long pauses.
         set_time_slice(Duration::ZERO);
-        let _ = rustix::process::setpriority_process(None, 19);
+        let _ = rustix::process::nice(by);
     }
 }
 

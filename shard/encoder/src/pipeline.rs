@@ -1,19 +1,22 @@
 //! The encoding pipeline: one pool of threads decodes pictures, and each model has threads that run it on batches across
 //! requests. A picture goes through its models one after the other, once for each of its views.
 //!
-//! Each picture holds a permit until it is answered, and permits for its bytes until it is decoded. Permits are taken
-//! without waiting: if none is free, the newest picture of the longest flow is refused, or the new one if no flow is
-//! longer. Only a few decoded pictures wait for each model; the others stay in the first queue, where they can be
-//! refused, and where pictures for other models pass them.
+//! Each picture holds a place until it is answered, and room for its bytes until it is decoded. It is refused if its tenant has
+//! its share of either, and a query also if it cannot meet its deadline. Only a few decoded pictures wait for each model; the
+//! others stay in the first queue, where pictures for other models pass them.
 //!
-//! One client occupies at most all decoding threads but one, and one fewer while others are served, so a client that
+//! One tenant occupies at most all decoding threads but one, and one fewer while others are served, so a tenant that
 //! sends a single picture finds a free thread. If decoding and inference share the CPU cores, this limit counts both:
-//! otherwise one client could occupy twice as many threads as there are cores.
+//! otherwise one tenant could occupy twice as many threads as there are cores.
 
 pub(crate) mod budget;
 pub(crate) mod fair_queue;
+pub(crate) mod job_share;
+pub(crate) mod latest_start;
 pub(crate) mod model_queue;
 mod picture;
+pub(crate) mod places;
+mod virtual_time;
 mod wait_estimate;
 mod work;
 
@@ -22,27 +25,23 @@ use std::time::{Duration, Instant};
 
 use budget::Budget;
 use bytes::Bytes;
-use fair_queue::{FairQueue, Flow};
+use fair_queue::{FairQueue, Flow, Lane};
 use model_queue::{Counters, ModelQueue};
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::telemetry::TracePoint;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 
+use self::latest_start::LatestStart;
 pub(crate) use self::picture::Order;
 use self::picture::{Ticket, Undecoded};
+use self::places::Places;
 use self::work::{Shared, spawn};
 use super::EncoderConfig;
-use super::error::{Problem, late, overloaded};
+use super::error::{Problem, late};
 use super::metrics::{PICTURES, PICTURES_OK};
-
-/// Bytes per permit of `waiting_bytes`: a semaphore counts permits in 32 bits.
-const BYTES_PER_PERMIT: usize = 1024;
-/// Divides the wait limit of a flow that has had a backlog for longer than the limit: that is lasting overload, not a
-/// burst.
-const BACKLOG_DIVISOR: u32 = 5;
 
 /// Runs the model on batches. Tests replace the real session by their own.
 pub(super) trait Infer: Send {
@@ -57,7 +56,7 @@ pub(super) trait Infer: Send {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Requests,
-    /// Its threads have the lowest priority.
+    /// See [`job_share`].
     Jobs,
 }
 
@@ -102,29 +101,29 @@ impl std::ops::Add for EncoderCounters {
 /// The threads that decode. Dropping it stops them; waiting pictures get an error.
 pub(super) struct Pipeline {
     shared: Arc<Shared>,
-    pictures: Arc<Semaphore>,
-    waiting_bytes: Arc<Semaphore>,
+    pictures: Arc<Places>,
+    waiting_bytes: Arc<Places>,
 }
 
 impl Pipeline {
     /// Starts `decode_threads` + 1 threads that decode. `config` has the number in use, not 0.
-    pub(super) fn start(mut config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
-        config.queue = config.queue.clamp(1, Semaphore::MAX_PERMITS);
-        let waiting = config.waiting_bytes.div_ceil(BYTES_PER_PERMIT).min(Semaphore::MAX_PERMITS);
-        let (decode_threads, pictures) = (config.decode_threads, Arc::new(Semaphore::new(config.queue)));
+    pub(super) fn start(config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
+        let pictures = Places::new(config.queue.max(1), "pictures in its encoder", Some("max-encoder-queue"));
+        let flag = (purpose == Purpose::Requests).then_some("memory-limit-mib");
+        let waiting_bytes = Places::new(config.waiting_bytes, "bytes of waiting pictures", flag);
+        let decode_threads = config.decode_threads;
         // Jobs leave no thread free for one another.
-        let (name, per_client) = match purpose {
+        let (name, per_tenant) = match purpose {
             Purpose::Requests => ("omma-decode", decode_threads),
             Purpose::Jobs => ("omma-job-decode", usize::MAX),
         };
         let shared = Arc::new(Shared {
             purpose,
-            to_decode: FairQueue::new(per_client),
+            to_decode: FairQueue::new(per_tenant),
             budget,
             config,
             counters: Counters::default(),
         });
-        let waiting_bytes = Arc::new(Semaphore::new(waiting));
         let pipeline = Self { shared: Arc::clone(&shared), pictures, waiting_bytes };
         for number in 0..=decode_threads {
             let shared = Arc::clone(&shared);
@@ -135,8 +134,7 @@ impl Pipeline {
 
     /// Number of pictures in the pipeline, and its limit.
     pub(super) fn occupancy(&self) -> (usize, usize) {
-        let limit = self.shared.config.queue;
-        (limit - self.pictures.available_permits(), limit)
+        self.pictures.occupancy()
     }
 
     pub(super) fn counters(&self) -> EncoderCounters {
@@ -145,8 +143,8 @@ impl Pipeline {
 
     /// Estimated time to encode the pictures that wait in `flow`.
     pub(super) fn backlog(&self, flow: Flow) -> Duration {
-        self.shared.to_decode.sum(|first, length| match first.ticket.caller == flow {
-            true => first.ticket.models.iter().map(|model| model.wait_estimate.wait(length)).sum(),
+        self.shared.to_decode.sum(|first, length| match first.ticket.lane.flow == flow {
+            true => first.ticket.models.iter().map(|model| model.wait_estimate.wait(flow, length)).sum(),
             false => Duration::ZERO,
         })
     }
@@ -155,11 +153,11 @@ impl Pipeline {
         &self,
         picture: Bytes,
         models: Vec<Arc<ModelQueue>>,
-        caller: Flow,
+        flow: Flow,
         deadline: Deadline,
         order: Order,
     ) -> Result<Encoded, ApiError> {
-        let encoded = self.encode_uncounted(picture, models, caller, deadline, order).await;
+        let encoded = self.encode_uncounted(picture, models, flow, deadline, order).await;
         match encoded.as_ref().map_err(|error| error.reason) {
             Ok(_) => PICTURES_OK.inc(),
             // The caller counts refused pictures.
@@ -177,11 +175,11 @@ impl Pipeline {
         &self,
         picture: Bytes,
         models: Vec<Arc<ModelQueue>>,
-        caller: Flow,
+        flow: Flow,
         deadline: Deadline,
         order: Order,
     ) -> Result<Encoded, ApiError> {
-        let flow = caller.in_lane(models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)));
+        let lane = Lane { flow, models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)) };
         let limit = self.shared.config.max_picture_bytes;
         match picture.len() {
             0 => return Err(ApiError::new(Reason::InvalidPicture, "the picture is empty")),
@@ -193,41 +191,18 @@ impl Pipeline {
                 return Err(ApiError::new(Reason::PictureTooLarge, message).with_limit("max-picture-bytes", limit));
             }
             _ if deadline.passed() => return Err(late()),
-            _ if flow.urgent && self.waits_too_long(flow, &models) => return Err(overloaded()),
             _ => {}
         }
-        let permit = self.acquire(&self.pictures, 1, flow)?;
-        let permits = u32::try_from(picture.len().div_ceil(BYTES_PER_PERMIT)).unwrap_or(u32::MAX);
-        let bytes = self.acquire(&self.waiting_bytes, permits, flow)?;
+        let queue = &self.shared.to_decode;
+        queue.forget(|waiting| waiting.ticket.answer.is_closed());
+        let wait = || models.iter().map(|model| model.wait_estimate.wait(flow, queue.ahead(lane, deadline))).sum();
+        let latest_start = flow.urgent.then(|| LatestStart::admit(deadline, wait())).transpose()?;
+        let (_place, _bytes) = (self.pictures.take(flow, 1)?, self.waiting_bytes.take(flow, picture.len())?);
         let (answer, answered) = oneshot::channel();
-        let ticket =
-            Ticket { caller, flow, models, answer, deadline, order, trace: TracePoint::here(), _permit: permit };
-        let undecoded = Undecoded { picture, ticket, queued_at: Instant::now(), _bytes: bytes };
-        self.shared.to_decode.push(flow, undecoded);
+        let ticket = Ticket { lane, models, answer, deadline, order, trace: TracePoint::here(), _place };
+        queue.push(lane, deadline, Undecoded { picture, ticket, queued_at: Instant::now(), latest_start, _bytes });
         let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
-    }
-
-    /// Whether an urgent picture of `flow` would wait longer than its limit. Each model counts the pictures that are for it.
-    fn waits_too_long(&self, flow: Flow, models: &[Arc<ModelQueue>]) -> bool {
-        let (limit, mut wait, mut backlog_age) = (self.shared.config.urgent_wait, Duration::ZERO, Duration::ZERO);
-        for model in models {
-            let competes = |other: &Undecoded| other.ticket.models.iter().any(|theirs| Arc::ptr_eq(theirs, model));
-            let (ahead, age) = self.shared.to_decode.forecast(flow, competes);
-            (wait, backlog_age) = (wait + model.wait_estimate.wait(ahead), age);
-        }
-        wait > if backlog_age > limit { limit / BACKLOG_DIVISOR } else { limit }
-    }
-
-    /// Takes permits for a picture of `flow`. If none are free, refuses waiting pictures of longer flows.
-    fn acquire(&self, from: &Arc<Semaphore>, permits: u32, flow: Flow) -> Result<OwnedSemaphorePermit, ApiError> {
-        loop {
-            if let Ok(taken) = Arc::clone(from).try_acquire_many_owned(permits) {
-                return Ok(taken);
-            }
-            let evicted = self.shared.to_decode.evict_from_longest(flow).ok_or_else(overloaded)?;
-            evicted.ticket.answer(Err(overloaded()));
-        }
     }
 }
 

@@ -114,7 +114,7 @@ async fn the_compact_model_has_a_space_of_its_own() {
     assert!(near.iter().all(|near| *near > 0.9999) && far[1] < far[0], "{near:?} {far:?}");
     let compact = &compact;
     let embed =
-        |text| async move { compact.default_model().embed_text(text, deadline()).await.unwrap().embedding.unwrap() };
+        |text| async move { compact.default_model().embed_text(text, 0, deadline()).await.unwrap().embedding.unwrap() };
     let (dog, puppy, ship) = (embed("a dog").await, embed("a puppy").await, embed("a ship").await);
     assert!(dog.len() == 512 && cosine(&dog, &puppy) > cosine(&dog, &ship));
 }
@@ -130,14 +130,14 @@ fn a_model_directory_gives_the_same_space() {
 
 #[tokio::test]
 async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
-    let found = encoder().default_model().embed_text("a dog", deadline()).await.unwrap();
+    let found = encoder().default_model().embed_text("a dog", 0, deadline()).await.unwrap();
     assert_eq!((found.embedding.unwrap().len(), found.unknown.len()), (1280, 0));
     let long = "dog ".repeat(250);
-    assert!(encoder().default_model().embed_text(&long, deadline()).await.is_ok());
-    let error = encoder().default_model().embed_text(&(long + "."), deadline()).await.unwrap_err();
+    assert!(encoder().default_model().embed_text(&long, 0, deadline()).await.is_ok());
+    let error = encoder().default_model().embed_text(&(long + "."), 0, deadline()).await.unwrap_err();
     assert_eq!(error.message, "the text has 1001 bytes; at most 1000 are accepted");
     let other = start("batch1.onnx").unwrap();
-    let error = other.default_model().embed_text("a dog", deadline()).await.unwrap_err();
+    let error = other.default_model().embed_text("a dog", 0, deadline()).await.unwrap_err();
     assert!(
         error.message.contains("has no text tower") && other.default_model().info().text_tower.is_empty(),
         "{error}"

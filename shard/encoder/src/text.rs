@@ -49,15 +49,16 @@ impl TextEncoder {
         }
     }
 
-    pub(super) async fn embed(&self, text: &str, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
+    pub(super) async fn embed(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
         if text.len() > MAX_TEXT_BYTES {
             let message = format!("the text has {} bytes; at most {MAX_TEXT_BYTES} are accepted", text.len());
             return Err(ApiError::new(Reason::InvalidArgument, message));
         }
         match self {
-            Self::Tower(tower) => {
-                Ok(TextEmbedding { embedding: Some(tower.embed(text, deadline).await?), ..TextEmbedding::default() })
-            }
+            Self::Tower(tower) => Ok(TextEmbedding {
+                embedding: Some(tower.embed(text, tenant, deadline).await?),
+                ..TextEmbedding::default()
+            }),
             Self::Words(words) => words.embed(text),
             Self::Missing(error) => Err(error.clone()),
         }

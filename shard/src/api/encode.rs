@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::features;
-use crate::node::encode::not_loaded;
+use crate::node::encode::{count_refusal, not_loaded};
 
 impl ShardApi {
     pub(super) async fn encode_one_picture(
@@ -29,7 +29,8 @@ impl ShardApi {
     ) -> ApiResult<EncodeTextResponse> {
         let space_id = &request.vector_space_id;
         let model = self.node.models.get(space_id).ok_or_else(|| not_loaded(&self.node, space_id))?;
-        let TextEmbedding { embedding, unknown, colours } = model.embed_text(&request.text, deadline).await?;
+        let TextEmbedding { embedding, unknown, colours } =
+            model.embed_text(&request.text, request.client, deadline).await.inspect_err(count_refusal)?;
         let boost = features::colours::filter(&colours);
         let subject = match embedding {
             Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),

@@ -23,7 +23,8 @@ impl Node {
         let (encoder, model) = (&self.encoder, model.ok_or_else(|| not_loaded(self, &request.vector_space_id))?);
         let EncodePictureRequest { picture, client, background, crop, thumbnail, .. } = request;
         if background {
-            let embeddings = Some(encoder.encode_in_background(picture, &model, deadline).await?.to_message(false));
+            let embeddings =
+                Some(encoder.encode_in_background(picture, &model, client, deadline).await?.to_message(false));
             return Ok(EncodePictureResponse { embeddings, ..Default::default() });
         }
         let (models, flow) = ([model], Flow { client, urgent: true });

@@ -38,6 +38,7 @@ pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> Pu
         expiry_attribute,
         last_subscription_id: None,
         group_id: header.group_id,
+        is_partial: false,
     }
 }
 

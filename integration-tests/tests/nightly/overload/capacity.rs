@@ -4,10 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use omma_common::deadline::Deadline;
 use omma_integration_tests::client::{Client, picture_image};
 use omma_integration_tests::note;
 use omma_integration_tests::pictures::{draw, png};
 use omma_proto::v1::query::Target;
+use omma_proto::v1::{Query, SearchRequest};
 use tokio::task::JoinSet;
 use tonic::Code;
 
@@ -15,7 +17,7 @@ use super::{COLLECTION, PATIENCE, memory_is_bounded, percentile, search, started
 
 /// Duration of the load at each rate.
 const TIME: Duration = Duration::from_secs(10);
-/// Largest p99 latency of served searches.
+/// Largest p99 latency of served searches, and their deadline.
 const MOST_P99: Duration = Duration::from_secs(2);
 /// Largest p99 latency of refusals.
 const MOST_SHED: Duration = Duration::from_millis(200);
@@ -46,7 +48,9 @@ async fn load(clients: &[Client], picture: &Bytes, rate: f64, time: Duration) ->
         n += 1;
         calls.spawn(async move {
             let begin = Instant::now();
-            let answer = client.search(COLLECTION, Target::Picture(picture), 1).await;
+            let query = Some(Query { target: Some(Target::Picture(picture)), k: 1, ..Query::default() });
+            let request = SearchRequest { collection: COLLECTION.into(), query, ..Default::default() };
+            let answer = client.searches().search(Deadline::after(MOST_P99).request(request)).await;
             (answer.err().map(|status| status.code()), begin.elapsed())
         });
     }
@@ -95,9 +99,12 @@ async fn above_capacity_the_served_share_keeps_its_latency() -> Result<()> {
     note!("| of capacity | sent a second | served a second | p50 | p99 | refused a second | p99 of refusals |");
     note!("|---|---|---|---|---|---|---|");
     for times in [0.5, 1.0, 2.0, 5.0] {
+        let begun = Instant::now();
         let o = load(&clients, &picture, capacity * times, TIME).await;
         let sent = o.sent() as f64 / TIME.as_secs_f64();
-        let [served, refused] = [&o.served, &o.shed].map(|all| all.len() as f64 / TIME.as_secs_f64());
+        // The queue is still served after the last search was sent.
+        let served = o.served.len() as f64 / begun.elapsed().as_secs_f64();
+        let refused = o.shed.len() as f64 / TIME.as_secs_f64();
         let (p50, p99) = (percentile(&o.served, 50), percentile(&o.served, 99));
         let shed = percentile(&o.shed, 99);
         note!("| {times} × | {sent:.0} | {served:.0} | {p50:.0?} | {p99:.0?} | {refused:.0} | {shed:.0?} |");

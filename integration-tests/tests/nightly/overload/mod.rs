@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const NODE_MEMORY: u64 = 1024;
 
 /// The value that `percent` percent of the durations do not exceed. `sorted` is in ascending order.
-fn percentile(sorted: &[Duration], percent: usize) -> Duration {
+pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     sorted.get((sorted.len() * percent / 100).min(sorted.len().saturating_sub(1))).copied().unwrap_or_default()
 }
 

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use omma_common::error::{ApiError, Reason};
 use omma_common::vector::normalise;
 
-use super::fair_queue::{FairQueue, Flow};
+use super::fair_queue::{FairQueue, Lane};
 use super::picture::Decoded;
 use super::wait_estimate::WaitEstimate;
 use super::work::{Shared, spawn};
-use super::{EncoderCounters, Infer, Pipeline, Purpose};
+use super::{EncoderCounters, Infer, Pipeline, Purpose, job_share};
 use crate::metrics::{BATCH_PICTURES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 use crate::os;
 use crate::picture::preprocess::Preprocessing;
@@ -32,9 +32,11 @@ pub(crate) struct ModelSetup {
     pub dimension: usize,
     /// Most pictures per run.
     pub max_batch: usize,
-    /// Whether inference runs on the cores that decode. `decode_threads` then limits one client's pictures in both
+    /// Whether inference runs on the cores that decode. `decode_threads` then limits one tenant's pictures in both
     /// together.
     pub shared_cores: bool,
+    /// Threads that share one run on these cores.
+    pub threads: usize,
 }
 
 /// One model in one pipeline.
@@ -44,7 +46,7 @@ pub(crate) struct ModelQueue {
     pub(super) lane: u64,
     pub(super) waiting: FairQueue<Decoded>,
     pub(super) wait_estimate: WaitEstimate,
-    /// No more pictures are decoded for the model while this many wait, except the first of a flow.
+    /// No more pictures are decoded for the model while this many wait, except the first of a lane.
     max_waiting: usize,
     counters: Counters,
     pipeline: Arc<Shared>,
@@ -112,15 +114,15 @@ impl Drop for Workers {
 }
 
 impl ModelQueue {
-    /// Whether another picture of `flow` may be decoded for this model.
-    pub(super) fn has_room(&self, flow: Flow) -> bool {
-        self.waiting.has_room(flow, self.max_waiting)
+    /// Whether another picture of `lane` may be decoded for this model.
+    pub(super) fn has_room(&self, lane: Lane) -> bool {
+        self.waiting.has_room(lane, self.max_waiting)
     }
 
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
         let is_for_jobs = self.pipeline.purpose == Purpose::Jobs;
         if is_for_jobs {
-            os::take_lowest_priority();
+            os::lower_priority(job_share::NICENESS);
         }
         let batch_wait = if self.setup.shared_cores { Duration::ZERO } else { CUDA_BATCH_WAIT };
         loop {
@@ -134,13 +136,20 @@ impl ModelQueue {
                 continue;
             }
             self.pipeline.to_decode.wake();
-            let (flows, batch): (Vec<Flow>, Vec<Decoded>) = batch.into_iter().unzip();
+            let (lanes, batch): (Vec<Lane>, Vec<Decoded>) = batch.into_iter().unzip();
+            // If it gets no cores, all deadlines have passed.
+            let last = batch.iter().map(|job| &job.ticket).max_by_key(|ticket| ticket.deadline);
+            let _cores = last
+                .filter(|_| is_for_jobs && self.setup.shared_cores)
+                .map(|last| job_share::take_cores(last.lane.flow.client, self.setup.threads, last.deadline));
+            let start = Instant::now();
             let wanted: Vec<Decoded> =
                 batch.into_iter().filter_map(|job| Some(Decoded { ticket: job.ticket.wanted()?, ..job })).collect();
             if !wanted.is_empty() {
                 self.infer(session.as_mut(), wanted);
             }
-            flows.into_iter().for_each(|flow| self.waiting.done(flow));
+            let each = start.elapsed() / lanes.len() as u32;
+            lanes.into_iter().for_each(|lane| self.waiting.done(lane, each));
         }
     }
 
@@ -160,7 +169,7 @@ impl ModelQueue {
         for job in &mut batch {
             job.spent += share;
             if job.is_last_run_of_model() {
-                self.wait_estimate.inferred(std::mem::take(&mut job.spent));
+                self.wait_estimate.inferred(job.ticket.lane.flow, std::mem::take(&mut job.spent));
                 finished += 1;
             }
         }

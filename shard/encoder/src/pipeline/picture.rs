@@ -11,11 +11,13 @@ use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_common::telemetry::TracePoint;
 use omma_common::vector::{InvalidVector, normalise};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 use super::Encoded;
-use super::fair_queue::Flow;
+use super::fair_queue::Lane;
+use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
+use super::places::Place;
 use super::work::Shared;
 use crate::error::late;
 use crate::picture::decoder::{Input, Options};
@@ -30,16 +32,14 @@ pub(crate) struct Order {
 
 /// The request for one picture, through which its caller is answered.
 pub(super) struct Ticket {
-    /// The caller's flow, and the lane of it in which the picture waits.
-    pub(super) caller: Flow,
-    pub(super) flow: Flow,
+    pub(super) lane: Lane,
     /// The models, through which the picture goes in this order.
     pub(super) models: Vec<Arc<ModelQueue>>,
     pub(super) answer: oneshot::Sender<Result<Encoded, ApiError>>,
     pub(super) deadline: Deadline,
     pub(super) order: Order,
     pub(super) trace: TracePoint,
-    pub(super) _permit: OwnedSemaphorePermit,
+    pub(super) _place: Place,
 }
 
 /// A picture that waits to be decoded.
@@ -47,7 +47,9 @@ pub(super) struct Undecoded {
     pub(super) picture: Bytes,
     pub(super) ticket: Ticket,
     pub(super) queued_at: Instant,
-    pub(super) _bytes: OwnedSemaphorePermit,
+    /// Only a query has one.
+    pub(super) latest_start: Option<LatestStart>,
+    pub(super) _bytes: Place,
 }
 
 /// A picture that waits for inference.
@@ -63,12 +65,19 @@ pub(super) struct Decoded {
     pub(super) _turn: Option<Turn>,
 }
 
-/// While this exists, a decoded picture still counts among those that its client has in progress.
-pub(super) struct Turn(pub(super) Arc<Shared>, pub(super) Flow);
+/// While this exists, a decoded picture still counts among those that its tenant has in progress.
+pub(super) struct Turn(Arc<Shared>, Lane);
+
+impl Turn {
+    pub(super) fn hold(shared: &Arc<Shared>, lane: Lane) -> Self {
+        shared.to_decode.hold(lane);
+        Self(Arc::clone(shared), lane)
+    }
+}
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.0.to_decode.done(self.1);
+        self.0.to_decode.release(self.1);
     }
 }
 
@@ -96,7 +105,7 @@ impl Decoded {
     /// Queues the picture for its next run, or answers if there is none.
     pub(super) fn pass_on(self) {
         match self.inputs.front().map(|input| Arc::clone(&self.ticket.models[input.model])) {
-            Some(model) => model.waiting.push(self.ticket.flow, self),
+            Some(model) => model.waiting.push(self.ticket.lane, self.ticket.deadline, self),
             None => self.ticket.answer(Ok(self.encoded)),
         }
     }

@@ -11,6 +11,7 @@ use crate::Device;
 use crate::picture::preprocess::{Filter, Preprocessing, Resize};
 
 mod several_models;
+mod tenants;
 
 fn published(models: usize, thumbnail: bool) -> Order {
     Order {
@@ -61,8 +62,7 @@ fn config() -> EncoderConfig {
         max_picture_pixels: 100_000,
         decode_threads: 2,
         max_batch: 4,
-        queue: 64,
-        urgent_wait: Duration::from_secs(10),
+        queue: 256,
         decode_memory: 1 << 20,
         waiting_bytes: 1_600_000,
         decode_timeout: Duration::from_secs(20),
@@ -100,7 +100,8 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
     let preprocessing =
         Preprocessing { resize, filter: Filter::Bicubic, crop: None, factor, mean: [0.0; 3], std: [1.0; 3] };
     let (max_batch, shared_cores) = (config.max_batch, config.device == Device::Cpu);
-    Workers::start(pipeline, ModelSetup { preprocessing, dimension: 2, max_batch, shared_cores }, workers).unwrap()
+    Workers::start(pipeline, ModelSetup { preprocessing, dimension: 2, max_batch, shared_cores, threads: 1 }, workers)
+        .unwrap()
 }
 
 fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<WithModel> {
@@ -144,41 +145,6 @@ async fn each_caller_gets_the_vector_of_its_own_picture() {
     assert_eq!(pipeline.counters(), EncoderCounters { images: 50, batches: batches.len() as u64 });
     // Two workers take 3 ms per run, so pictures of different callers must have shared batches.
     assert!(batches.iter().any(|&n| n > 1) && batches.iter().all(|&n| n <= 4), "{batches:?}");
-}
-
-#[tokio::test]
-async fn a_full_queue_refuses_at_once_and_recovers() {
-    let (release, held) = mpsc::channel();
-    let pipeline = pipeline(EncoderConfig { queue: 2, max_batch: 1, ..config() }, vec![Box::new(Blocked(held))]);
-    let mut calls = JoinSet::new();
-    for _ in 0..2 {
-        let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(9), Flow::COMMON, soon()).await });
-    }
-    while pipeline.occupancy().0 < 2 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    let refused = pipeline.encode(picture(9), Flow::COMMON, soon()).await;
-    assert_eq!(reason(&refused), Some(Reason::Overloaded));
-    drop(release);
-    assert!(calls.join_all().await.iter().all(Result::is_ok));
-    assert!(pipeline.encode(picture(9), Flow::COMMON, soon()).await.is_ok());
-}
-
-#[tokio::test]
-async fn waiting_bytes_are_bounded_too() {
-    let worker = Mean { pause: Duration::from_millis(50), ..Mean::default() };
-    let bytes = picture(1).len();
-    let config = EncoderConfig { max_picture_bytes: bytes, decode_threads: 1, waiting_bytes: 16 * bytes, ..config() };
-    let pipeline = pipeline(config, vec![Box::new(worker)]);
-    // A permit is a kibibyte, and this picture is smaller: 16 of it are at most 16 permits.
-    let held = pipeline.waiting_bytes.available_permits();
-    assert_eq!(held, (16 * bytes).div_ceil(1024));
-    let all = Arc::clone(&pipeline.waiting_bytes).try_acquire_many_owned(held as u32).unwrap();
-    let refused = pipeline.encode(picture(1), Flow::COMMON, soon()).await;
-    assert_eq!(reason(&refused), Some(Reason::Overloaded));
-    drop(all);
-    assert!(pipeline.encode(picture(1), Flow::COMMON, soon()).await.is_ok());
 }
 
 #[tokio::test]
@@ -254,28 +220,6 @@ async fn stopping_answers_all_callers() {
 }
 
 #[tokio::test]
-async fn a_flood_of_one_client_leaves_room_for_another() {
-    let worker = Mean { pause: Duration::from_millis(20), ..Mean::default() };
-    let batches = Arc::clone(&worker.batches);
-    let config = EncoderConfig { queue: 16, max_batch: 1, decode_threads: 1, ..config() };
-    let pipeline = pipeline(config, vec![Box::new(worker)]);
-    let (flood, polite) = (Flow { client: 1, urgent: true }, Flow { client: 2, urgent: true });
-    let mut calls = JoinSet::new();
-    for _ in 0..16 {
-        let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), flood, soon()).await });
-    }
-    tokio::time::sleep(Duration::from_millis(30)).await;
-    let before = batches.lock().len();
-    assert!(pipeline.encode(picture(2), polite, soon()).await.is_ok());
-    // It does not wait for all of the flood.
-    let ahead = batches.lock().len() - before;
-    assert!(ahead < 13, "{ahead}");
-    let lost = calls.join_all().await.iter().filter(|call| reason(call) == Some(Reason::Overloaded)).count();
-    assert!(lost <= 1, "{lost} of the flood had to go");
-}
-
-#[tokio::test]
 async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
     let (release, held) = mpsc::channel();
     let pipeline = pipeline(EncoderConfig { max_batch: 1, ..config() }, vec![Box::new(Blocked(held))]);
@@ -333,29 +277,6 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
     assert_eq!(pipeline.undecoded(), 18);
     drop(release);
     assert!(calls.join_all().await.iter().all(Result::is_ok));
-}
-
-#[tokio::test]
-async fn a_query_that_would_wait_too_long_is_refused_at_once() {
-    let worker = Mean { pause: Duration::from_millis(50), ..Mean::default() };
-    let urgent_wait = Duration::from_millis(120);
-    let config = EncoderConfig { max_batch: 1, decode_threads: 1, urgent_wait, ..config() };
-    let pipeline = pipeline(config, vec![Box::new(worker)]);
-    let (query, write) = (Flow { client: 1, urgent: true }, Flow { client: 1, urgent: false });
-    assert!(pipeline.encode(picture(1), query, soon()).await.is_ok());
-    let mut calls = JoinSet::new();
-    for _ in 0..12 {
-        let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), query, soon()).await });
-    }
-    let refused = calls.join_all().await.iter().filter(|call| reason(call) == Some(Reason::Overloaded)).count();
-    assert!((4..=10).contains(&refused), "{refused}");
-    let mut calls = JoinSet::new();
-    for _ in 0..6 {
-        let pipeline = Arc::clone(&pipeline);
-        calls.spawn(async move { pipeline.encode(picture(1), write, soon()).await });
-    }
-    assert!(calls.join_all().await.iter().all(Result::is_ok), "writes wait");
 }
 
 #[tokio::test]

@@ -11,9 +11,10 @@ use omma_sandbox::Clock;
 
 use super::budget::Budget;
 use super::fair_queue::FairQueue;
+use super::latest_start::LatestStart;
 use super::model_queue::Counters;
 use super::picture::{Decoded, Ticket, Turn, Undecoded};
-use super::{Encoded, Purpose};
+use super::{Encoded, Purpose, job_share};
 use crate::error::no_thread;
 use crate::metrics::DECODE_SECONDS;
 use crate::picture::decoder::{Decoder, Input, Request};
@@ -35,44 +36,45 @@ impl Shared {
         let clock = match self.purpose {
             Purpose::Requests => Clock::Wall,
             Purpose::Jobs => {
-                os::take_lowest_priority();
+                os::lower_priority(job_share::NICENESS);
                 Clock::Processor
             }
         };
         let mut decoder = Decoder::new(clock, self.config.decode_timeout);
-        let has_room = |next: &Undecoded| next.ticket.models.iter().all(|model| model.has_room(next.ticket.flow));
-        while let Some((flow, undecoded)) =
+        let has_room = |next: &Undecoded| next.ticket.models.iter().all(|model| model.has_room(next.ticket.lane));
+        while let Some((lane, undecoded)) =
             self.to_decode.pop_ready(1, Duration::ZERO, has_room).and_then(|mut one| one.pop())
         {
-            let Undecoded { picture, ticket, queued_at, _bytes } = undecoded;
-            let Some(ticket) = ticket.wanted() else {
-                self.to_decode.done(flow);
-                continue;
-            };
             let start = Instant::now();
-            let queue = start - queued_at;
-            ticket.trace.interval("decode queue", queued_at, start, &[]);
-            let (prepared, end) = (self.prepare(&mut decoder, &picture, &ticket), Instant::now());
-            let decode = end - start;
-            ticket.trace.interval("decode", start, end, &[]);
-            ticket.models.iter().for_each(|model| model.wait_estimate.decoded(decode));
-            let turn = Turn(Arc::clone(self), flow);
-            match prepared {
-                Ok((inputs, encoded)) => {
-                    if self.purpose == Purpose::Requests {
-                        DECODE_SECONDS.observe_duration(decode);
-                    }
-                    let _turn = ticket.models.iter().any(|model| model.setup.shared_cores).then_some(turn);
-                    let encoded = Encoded {
-                        decode,
-                        queue,
-                        embeddings: vec![Embeddings::default(); ticket.models.len()],
-                        ..encoded
-                    };
-                    Decoded { inputs, spent: Duration::ZERO, encoded, ticket, queued_at: end, _turn }.pass_on();
+            self.decode(&mut decoder, undecoded, start);
+            self.to_decode.done(lane, start.elapsed());
+        }
+    }
+
+    /// Decodes a picture and passes it on, or answers with its error.
+    fn decode(self: &Arc<Self>, decoder: &mut Decoder, undecoded: Undecoded, start: Instant) {
+        let Undecoded { picture, ticket, queued_at, latest_start, _bytes } = undecoded;
+        let Some(ticket) = ticket.wanted() else { return };
+        if let Some(Err(error)) = latest_start.map(LatestStart::check) {
+            return ticket.answer(Err(error));
+        }
+        ticket.trace.interval("decode queue", queued_at, start, &[]);
+        let (prepared, end) = (self.prepare(decoder, &picture, &ticket), Instant::now());
+        let (queue, decode) = (start - queued_at, end - start);
+        ticket.trace.interval("decode", start, end, &[]);
+        ticket.models.iter().for_each(|model| model.wait_estimate.decoded(ticket.lane.flow, decode));
+        match prepared {
+            Ok((inputs, encoded)) => {
+                if self.purpose == Purpose::Requests {
+                    DECODE_SECONDS.observe_duration(decode);
                 }
-                Err(error) => ticket.answer(Err(error)),
+                let _turn =
+                    ticket.models.iter().any(|model| model.setup.shared_cores).then(|| Turn::hold(self, ticket.lane));
+                let embeddings = vec![Embeddings::default(); ticket.models.len()];
+                let encoded = Encoded { decode, queue, embeddings, ..encoded };
+                Decoded { inputs, spent: Duration::ZERO, encoded, ticket, queued_at: end, _turn }.pass_on();
             }
+            Err(error) => ticket.answer(Err(error)),
         }
     }
 
@@ -87,11 +89,13 @@ impl Shared {
             ticket.models.iter().map(|model| model.setup.preprocessing.clone()).zip(ticket.order.framings.clone());
         let (max_pixels, options) = (self.config.max_picture_pixels, ticket.order.options);
         let request = Request { max_pixels, models: models.collect(), options };
-        let mut share = None;
+        let (tenant, mut share) = (ticket.lane.flow.client, None);
+        let _core =
+            (self.purpose == Purpose::Jobs).then(|| job_share::take_cores(tenant, 1, ticket.deadline)).transpose()?;
         decoder.prepare(&request, file, ticket.deadline, &mut |bytes| {
             // First, since it could otherwise wait for the memory that it holds itself.
             drop(share.take());
-            Some(share.insert(self.budget.take(bytes, ticket.deadline)?).bytes)
+            Some(share.insert(self.budget.take(tenant, bytes, ticket.deadline)?).size)
         })
     }
 }

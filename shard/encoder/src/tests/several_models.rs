@@ -17,7 +17,7 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
     for (model, embedding) in models.iter().zip(together.embeddings) {
         let alone = encoder.encode(picture.clone(), std::slice::from_ref(model), Flow::COMMON, deadline(), false);
         assert_eq!(alone.await.unwrap().embeddings[0], embedding);
-        assert_eq!(encoder.encode_in_background(picture.clone(), model, deadline()).await.unwrap(), embedding);
+        assert_eq!(encoder.encode_in_background(picture.clone(), model, 0, deadline()).await.unwrap(), embedding);
     }
     assert_eq!(models[0].counters().images, 3);
 }
@@ -35,10 +35,10 @@ async fn jobs_obey_the_limits_and_notice_changed_files() {
     let encoder = Encoder::start(EncoderConfig { max_picture_pixels: 1000, workers: 1, ..config() }).unwrap();
     let folder = fixture("planes.onnx");
     let model = encoder.load(&ModelSource::Directory(folder.path().to_owned())).unwrap();
-    let large = encoder.encode_in_background(picture(1, ImageFormat::Png), &model, deadline()).await;
+    let large = encoder.encode_in_background(picture(1, ImageFormat::Png), &model, 0, deadline()).await;
     assert_eq!(large.unwrap_err().reason, Reason::PictureTooLarge);
     let other = fixture("batch1.onnx");
     std::fs::copy(other.path().join("onnx/model.onnx"), folder.path().join("onnx/model.onnx")).unwrap();
-    let error = encoder.encode_in_background(small_picture(), &model, deadline()).await.unwrap_err();
+    let error = encoder.encode_in_background(small_picture(), &model, 0, deadline()).await.unwrap_err();
     assert!(error.message.contains("have changed"), "{error}");
 }

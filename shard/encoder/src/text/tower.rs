@@ -3,6 +3,7 @@
 //! A text tower is not part of the vector space: collections stay valid when it is added or replaced. It has an
 //! identifier of its own.
 
+mod queue;
 mod session;
 mod settings;
 mod tokens;
@@ -10,26 +11,21 @@ mod tokens;
 use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
-use omma_common::error::{ApiError, Reason};
+use omma_common::error::ApiError;
 use omma_common::vector;
-use quick_cache::sync::Cache;
-use tokio::sync::{Mutex, Semaphore};
 
-use super::words::{MAX_TEXT_BYTES, nothing};
+use super::words::nothing;
 use crate::error::{Problem, unreadable};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::Execution;
 use crate::model::OnnxGraph;
 use crate::model::layout::TextFiles;
 use crate::transformer::TokenTable;
+use queue::TextQueue;
 use session::TextSession;
 use settings::TextSettings;
 use tokens::TextTokenizer;
 
-/// Most texts that wait for the tower or are in it; more are refused.
-const MAX_WAITING: usize = 64;
-/// Queries repeat, so the embeddings of recent texts are cached, up to this many bytes.
-const CACHE_BYTES: usize = 32 << 20;
 /// Least cosine between the embeddings of a text with and without padding. Quantised models round differently.
 const MIN_PADDING_COSINE: f32 = 0.95;
 
@@ -38,11 +34,8 @@ pub(crate) struct TextTower {
     /// `omma-text-` and a digest of graph, tokenizer and settings.
     pub name: String,
     dimension: usize,
-    tokenizer: TextTokenizer,
-    /// One session for all texts, since the weights of a vocabulary can take gigabytes.
-    session: Arc<Mutex<TextSession>>,
-    waiting: Semaphore,
-    embeddings: Cache<String, Arc<[f32]>>,
+    tokenizer: Arc<TextTokenizer>,
+    queue: TextQueue,
 }
 
 impl TextTower {
@@ -79,15 +72,14 @@ impl TextTower {
         let name = name(digest, &tokenizer, &settings.canonical(session.length));
         let tokenizer = TextTokenizer::new(parsed.map_err(tokens::unusable)?, settings, session.length)?;
         let dimension = test_tower(&mut session, &tokenizer)?;
-        let entry_bytes = size_of::<f32>() * dimension + MAX_TEXT_BYTES;
-        Ok(Self {
-            name,
-            dimension,
-            tokenizer,
-            session: Arc::new(Mutex::new(session)),
-            waiting: Semaphore::new(MAX_WAITING),
-            embeddings: Cache::new(CACHE_BYTES / entry_bytes),
-        })
+        let tokenizer = Arc::new(tokenizer);
+        let own = Arc::clone(&tokenizer);
+        let queue = TextQueue::start(dimension, move |text| {
+            let mut vector = session.run(&own.tokens(text)?)?;
+            vector::normalise(&mut vector, dimension).map_err(|e| format!("the text tower's output {e}"))?;
+            Ok(vector)
+        })?;
+        Ok(Self { name, dimension, tokenizer, queue })
     }
 
     /// Checks that its embeddings have the dimension of the pictures'.
@@ -103,32 +95,12 @@ impl TextTower {
     }
 
     /// The embedding of `text`, of unit length.
-    pub(crate) async fn embed(&self, text: &str, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
+    pub(crate) async fn embed(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
         let text = self.tokenizer.settings.cleaning.apply(text);
         if text.is_empty() {
             return Err(nothing());
         }
-        let late = || ApiError::new(Reason::DeadlineExceeded, "the text was not encoded before the deadline");
-        if deadline.passed() {
-            return Err(late());
-        }
-        // Equal texts that arrive together are encoded once.
-        let embedding = self.embeddings.get_or_insert_async(text.as_str(), self.infer(&text));
-        let embedding = tokio::time::timeout_at(deadline.instant(), embedding).await.map_err(|_| late())?;
-        embedding.map(|embedding| embedding.to_vec())
-    }
-
-    async fn infer(&self, text: &str) -> Result<Arc<[f32]>, ApiError> {
-        let overloaded = |_| ApiError::new(Reason::Overloaded, "too many texts wait for the encoder; try again");
-        let failed = |e: Problem| ApiError::new(Reason::Internal, format!("the text could not be encoded: {e}"));
-        let _waiting = self.waiting.try_acquire().map_err(overloaded)?;
-        let tokens = self.tokenizer.tokens(text).map_err(failed)?;
-        let mut session = Arc::clone(&self.session).lock_owned().await;
-        let vector = tokio::task::spawn_blocking(move || session.run(&tokens)).await;
-        let mut vector = vector.map_err(|e| failed(e.into()))?.map_err(failed)?;
-        let unusable = |e| failed(format!("the text tower's output {e}").into());
-        vector::normalise(&mut vector, self.dimension).map_err(unusable)?;
-        Ok(vector.into())
+        self.queue.embed(text, tenant, deadline).await
     }
 }
 

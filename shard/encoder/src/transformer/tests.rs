@@ -68,11 +68,11 @@ async fn every_architecture_agrees_with_transformers_in_both_precisions_and_one_
             for (text, theirs) in expected["texts"].as_object().into_iter().flatten() {
                 check(
                     text,
-                    encoder.default_model().embed_text(text, deadline()).await.unwrap().embedding.unwrap(),
+                    encoder.default_model().embed_text(text, 0, deadline()).await.unwrap().embedding.unwrap(),
                     theirs,
                 );
             }
-            let long = encoder.default_model().embed_text(&"a dog ".repeat(150), deadline()).await;
+            let long = encoder.default_model().embed_text(&"a dog ".repeat(150), 0, deadline()).await;
             assert_eq!(long.is_ok(), expected.get("texts").is_some(), "{name}: {long:?}");
             spaces.push(encoder.default_model().info().space_id.clone());
         }

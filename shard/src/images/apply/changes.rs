@@ -77,6 +77,7 @@ impl<'a> PendingChanges<'a> {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known) => known,
         };
+        let is_partial = matches!(&operation, Command::Put(put) if put.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
         let remaining = retry::remaining(operation, &known);
         let duplicates = retry::duplicates(&stored, remaining.as_ref());
@@ -97,7 +98,7 @@ impl<'a> PendingChanges<'a> {
             && !is_redirected
         {
             let first = StoredOutcome { index, collection_uid: uid, request_id, request_scope, ..Default::default() };
-            let new = StoredOutcome { outcome: encoded.clone(), fingerprint, parts, ..first };
+            let new = StoredOutcome { outcome: encoded.clone(), fingerprint, parts, is_partial, ..first };
             outcomes::add(&mut self.staged.batch, stored, new);
         }
         Ok(encoded)

@@ -22,7 +22,9 @@ use crate::images::{Expiry, schema_of};
 
 impl PendingChanges<'_> {
     pub(super) fn put(&mut self, uid: u64, index: u64, put: PutRecords) -> Result<ImageOutcome, StateError> {
-        let PutRecords { schema, records, put_micros, expiry_attribute, last_subscription_id, group_id: origin } = put;
+        let PutRecords {
+            schema, records, put_micros, expiry_attribute, last_subscription_id, group_id: origin, ..
+        } = put;
         let schema = schema.unwrap_or_default();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
             return Ok(refused(ImageRefusal::Invalid));

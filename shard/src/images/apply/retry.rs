@@ -22,7 +22,7 @@ pub(in crate::images) type Effect = i32;
 /// image is new. Without stored outcomes, all are new.
 ///
 /// `may_be_new` tells whether an image can be new although others of the request are known. All images can be new if
-/// every outcome came with slots from other groups: this group may not have got its own part of the request yet.
+/// every outcome is partial or came with slots from other groups: this group may not have got all its part of the request yet.
 pub(super) fn look_up(
     stored: &[StoredOutcome],
     fingerprint: &Bytes,
@@ -36,8 +36,8 @@ pub(super) fn look_up(
         return ControlFlow::Break(whole.outcome.clone());
     }
     let found = known_effects(stored, parts);
-    let all_imported = stored.iter().all(|outcome| outcome.position > 0);
-    let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || all_imported || may_be_new(*part);
+    let is_open = stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
+    let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || is_open || may_be_new(*part);
     let explained = parts.iter().zip(&found).all(|(part, effect)| is_explained(part, effect));
     match explained && !parts.is_empty() {
         true => ControlFlow::Continue(found),

@@ -23,10 +23,10 @@ async fn each_model_gets_its_own_input_and_answers_in_its_place() {
 #[tokio::test]
 async fn pictures_for_a_quick_model_pass_those_that_wait_for_a_slow_one() {
     for device in [Device::Cpu, Device::Cuda(0)] {
-        let config = EncoderConfig { device, max_batch: 1, urgent_wait: Duration::from_secs(5), ..config() };
+        let config = EncoderConfig { device, max_batch: 1, ..config() };
         let (pipeline, (release, held)) = (pipeline(config, vec![Box::new(Mean::default())]), mpsc::channel());
         let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(held))]);
-        slow.queue.wait_estimate.inferred(Duration::from_secs(3600));
+        slow.queue.wait_estimate.inferred(Flow::COMMON, Duration::from_secs(8 * 3600));
         let mut writes = JoinSet::new();
         // More clients than threads that decode; the first is also the one that searches.
         for client in (0..40).map(|n| n % 5) {
@@ -62,10 +62,9 @@ impl Infer for Niceness {
 
 #[tokio::test]
 #[cfg(target_os = "linux")]
-async fn only_jobs_run_at_the_lowest_priority_and_sessions_go_with_their_model() {
-    for (purpose, niceness) in
-        [(Purpose::Requests, rustix::process::getpriority_process(None).unwrap()), (Purpose::Jobs, 19)]
-    {
+async fn only_jobs_run_at_a_lower_priority_and_sessions_go_with_their_model() {
+    let usual = rustix::process::getpriority_process(None).unwrap();
+    for (purpose, niceness) in [(Purpose::Requests, usual), (Purpose::Jobs, (usual + job_share::NICENESS).min(19))] {
         let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
         let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);

@@ -57,7 +57,7 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
         assert!(encoder.default_model().info().text_tower.starts_with("omma-text-"), "{}", row["name"]);
         for expected in row["texts"].as_array().unwrap() {
             let text = expected["text"].as_str().unwrap();
-            let found = encoder.default_model().embed_text(text, deadline()).await.unwrap().embedding.unwrap();
+            let found = encoder.default_model().embed_text(text, 0, deadline()).await.unwrap().embedding.unwrap();
             let cosine = cosine(&found, &numbers(&expected["embedding"]));
             assert!(cosine > 0.999, "{}: {text}: {cosine}", row["name"]);
         }
@@ -71,7 +71,7 @@ async fn a_text_tower_may_not_name_weights_outside_its_folder() {
     let at = memchr::memmem::find(&graph, b"weights.bin").unwrap();
     graph[at..at + 3].copy_from_slice(b"../");
     std::fs::write(TextFiles::find(folder.path()).unwrap().graph, graph).unwrap();
-    let error = start(&folder).unwrap().default_model().embed_text("a dog", deadline()).await.unwrap_err();
+    let error = start(&folder).unwrap().default_model().embed_text("a dog", 0, deadline()).await.unwrap_err();
     assert!(error.message.contains("only paths within the graph's folder"), "{error}");
 }
 
@@ -109,7 +109,7 @@ async fn a_text_tower_does_not_change_the_vector_space() {
     assert!(
         without
             .default_model()
-            .embed_text("a dog", deadline())
+            .embed_text("a dog", 0, deadline())
             .await
             .unwrap_err()
             .message
@@ -122,7 +122,7 @@ async fn an_unusable_text_tower_is_reported_and_does_not_affect_pictures() {
     let problem = async |name: &str, change: &dyn Fn(&std::path::Path)| {
         let folder = folder(&row(name));
         change(folder.path());
-        let error = start(&folder).unwrap().default_model().embed_text("a dog", deadline()).await.unwrap_err();
+        let error = start(&folder).unwrap().default_model().embed_text("a dog", 0, deadline()).await.unwrap_err();
         assert!(error.message.contains("cannot be used: "), "{error}");
         error.message
     };
@@ -144,14 +144,14 @@ async fn an_unusable_text_tower_is_reported_and_does_not_affect_pictures() {
 #[tokio::test]
 async fn equal_texts_are_encoded_once_and_late_ones_never() {
     let encoder = start(&folder(&row("CLIP"))).unwrap();
-    let embed = |text| encoder.default_model().embed_text(text, deadline());
+    let embed = |text| encoder.default_model().embed_text(text, 0, deadline());
     let (one, same, other) = tokio::join!(embed("two dogs"), embed("  two \t dogs "), embed("two cats"));
     let (one, same, other) = (one.unwrap(), same.unwrap(), other.unwrap());
     assert!(one == same && one != other);
     let TextEncoder::Tower(tower) = &encoder.default_model().0.texts else { panic!("no text tower") };
-    assert_eq!(tower.embeddings.len(), 2);
+    assert_eq!(tower.queue.embeddings.len(), 2);
     assert_eq!(embed(" \n").await.unwrap_err().reason, Reason::InvalidArgument);
-    let late = encoder.default_model().embed_text("three dogs", Deadline::after(std::time::Duration::ZERO)).await;
+    let late = encoder.default_model().embed_text("three dogs", 0, Deadline::after(std::time::Duration::ZERO)).await;
     assert_eq!(late.unwrap_err().reason, Reason::DeadlineExceeded);
 }
 
@@ -188,11 +188,11 @@ async fn cost_of_texts_and_pictures() {
     }
     cost("a picture");
     for n in 0..QUERIES {
-        encoder.default_model().embed_text(&format!("a photo of {n} red bicycles"), deadline()).await.unwrap();
+        encoder.default_model().embed_text(&format!("a photo of {n} red bicycles"), 0, deadline()).await.unwrap();
     }
     cost("a text of a few words");
     for n in 0..QUERIES {
-        encoder.default_model().embed_text(&format!("{n} {long}"), deadline()).await.unwrap();
+        encoder.default_model().embed_text(&format!("{n} {long}"), 0, deadline()).await.unwrap();
     }
     cost("the longest text");
 }
