@@ -70,7 +70,8 @@ impl PutOutcome {
 }
 
 impl Omma {
-    /// Stores 1 to 256 images. The outcomes have the same order.
+    /// Stores 1 to 256 images. The outcomes have the same order. If the timeout is too short for all pictures, those that are
+    /// done are stored. The errors of the others have [`ClientError::retry_after`]: send them again.
     pub async fn put_images(&self, collection: &str, images: Vec<NewImage>) -> Result<Vec<PutOutcome>, ClientError> {
         let request = PutImagesRequest { collection: collection.to_owned(), images, request_id: new_request_id() };
         let send = |request| async move { self.images().put_images(request).await };

@@ -8,6 +8,9 @@ use tonic::metadata::MetadataMap;
 use crate::error::{ApiError, Reason};
 use crate::limits::DEFAULT_DEADLINE_SECONDS;
 
+/// The header in which callers say how long they wait.
+pub const TIMEOUT_HEADER: &str = "grpc-timeout";
+
 /// The time after which an answer is useless.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Instant);
@@ -18,11 +21,15 @@ impl Deadline {
         Self(Instant::now() + timeout.min(Duration::from_secs(366 * 24 * 3600)))
     }
 
-    /// The caller's deadline (`grpc-timeout`), but at most 30 s from now.
+    /// The caller's deadline (`grpc-timeout`), or without one 30 s from now.
     pub fn of(metadata: &MetadataMap) -> Self {
-        let most = Duration::from_secs(DEFAULT_DEADLINE_SECONDS);
-        let asked = metadata.get("grpc-timeout").and_then(|v| v.to_str().ok()).and_then(parse_timeout);
-        Self::after(asked.map_or(most, |t| t.min(most)))
+        let asked = metadata.get(TIMEOUT_HEADER).and_then(|v| v.to_str().ok()).and_then(parse_timeout);
+        Self::after(asked.unwrap_or(Duration::from_secs(DEFAULT_DEADLINE_SECONDS)))
+    }
+
+    /// The deadline for the parts of a batch. It leaves a fifth of the time, and 3 s at most, to store or answer those that are done.
+    pub fn for_parts(self) -> Self {
+        Self(self.0 - (self.left() / 5).min(Duration::from_secs(3)))
     }
 
     /// Remaining time; zero once the deadline has passed.
@@ -69,7 +76,7 @@ impl Deadline {
 }
 
 /// Parses gRPC's `TimeoutValue TimeoutUnit`: at most 8 digits, then one of H M S m u n.
-fn parse_timeout(text: &str) -> Option<Duration> {
+pub fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
@@ -97,6 +104,13 @@ mod tests {
         for bad in ["", "S", "5", "-5S", "123456789S", "5s", "é"] {
             assert_eq!(parse_timeout(bad), None, "{bad}");
         }
+    }
+
+    #[test]
+    fn a_long_deadline_is_passed_on_whole() {
+        let long = Deadline::after(Duration::from_secs(500));
+        assert!(Deadline::of(long.request(()).metadata()).left() > Duration::from_secs(400));
+        assert_eq!(long.instant() - long.for_parts().instant(), Duration::from_secs(3));
     }
 
     #[test]

@@ -2,16 +2,20 @@
 //!
 //! A crate fails with [`ApiError`], or converts its own errors to it in one place. This file converts that to
 //! `tonic::Status` with `google.rpc.ErrorInfo` (reason, domain, metadata), `BadRequest` for fields, and `RetryInfo` if a
-//! retry may help.
+//! retry may help. That is so for exactly the codes `UNAVAILABLE`, `RESOURCE_EXHAUSTED` and `ABORTED`.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// `ErrorInfo.domain` of all Omma's errors.
 pub const DOMAIN: &str = "omma";
+
+/// The trailer that tells the retry policy of any gRPC library how long to wait, in milliseconds.
+const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
 /// Longest message of an error, in bytes. Errors travel in headers, of which many clients accept 8 KiB, and headers that
 /// wait for a slow client count towards no limit. Only messages that quote the caller are long.
@@ -135,9 +139,9 @@ reasons! {
     /// The memory of a node is nearly full.
     MemoryFull = "MEMORY_FULL", ResourceExhausted, Some(5_000);
     /// The message is larger than allowed.
-    MessageTooLarge = "MESSAGE_TOO_LARGE", ResourceExhausted, None;
+    MessageTooLarge = "MESSAGE_TOO_LARGE", InvalidArgument, None;
     /// The snapshot of a group that a backup reads has expired. The backup of the group must start again.
-    BackupExpired = "BACKUP_EXPIRED", Aborted, None;
+    BackupExpired = "BACKUP_EXPIRED", FailedPrecondition, None;
     /// The write may or may not have taken effect; retry with the same request id.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, Some(100);
     /// The deadline passed. A write may still take effect.
@@ -195,6 +199,15 @@ impl ApiError {
         error
     }
 
+    /// For a part of a batch that had no effect: if its time ran out, it may be sent again.
+    pub fn unfinished_if_late(self) -> Self {
+        if self.reason != Reason::DeadlineExceeded {
+            return self;
+        }
+        let advice = "send it again, or allow more time (grpc-timeout, up to --max-request-seconds)";
+        Self::new(Reason::Overloaded, format!("{}: {advice}", self.message))
+    }
+
     /// Adds the name and value of the limit that was exceeded to `ErrorInfo.metadata`. The name is that of the flag, if
     /// there is one.
     pub fn with_limit(self, name: &'static str, limit: impl ToString) -> Self {
@@ -235,10 +248,12 @@ impl ApiError {
             details.add_bad_request_violation(field, problem);
             left = rest;
         }
+        let mut trailers = MetadataMap::new();
         if let Some(millis) = self.reason.retry_millis() {
             details.set_retry_info(Some(Duration::from_millis(millis)));
+            trailers.insert(RETRY_PUSHBACK, millis.into());
         }
-        Status::with_error_details(self.reason.code(), cut(&self.message, MAX_MESSAGE), details)
+        Status::with_error_details_and_metadata(self.reason.code(), cut(&self.message, MAX_MESSAGE), details, trailers)
     }
 }
 
@@ -290,13 +305,16 @@ mod tests {
     }
 
     #[test]
-    fn retry_info_follows_the_table() {
+    fn the_code_says_whether_to_try_again_and_the_error_says_when() {
         for reason in Reason::ALL {
-            let retry = ApiError::new(*reason, "x").to_status().get_details_retry_info();
-            assert_eq!(retry.is_some(), reason.retry_millis().is_some(), "{reason:?}");
-            if matches!(reason.code(), Code::InvalidArgument | Code::NotFound) {
-                assert!(retry.is_none(), "{reason:?}");
-            }
+            let (status, millis) = (ApiError::new(*reason, "x").to_status(), reason.retry_millis());
+            let is_retried = matches!(status.code(), Code::Unavailable | Code::ResourceExhausted | Code::Aborted);
+            assert_eq!(is_retried, millis.is_some(), "{reason:?}");
+            assert_eq!(
+                status.get_details_retry_info().and_then(|info| info.retry_delay),
+                millis.map(Duration::from_millis)
+            );
+            assert_eq!(status.into_http::<()>().headers().get(RETRY_PUSHBACK).cloned(), millis.map(Into::into));
         }
     }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use omma_common::admin::Probes;
 use omma_common::limits::{
-    DEFAULT_DEADLINE_SECONDS, DEFAULT_MAX_PICTURE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K,
-    MAX_LIST_STRINGS, MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
+    DEFAULT_MAX_PICTURE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS,
+    MAX_MESSAGE_BYTES, MAX_PUT_IMAGES, MAX_QUERIES,
 };
 use omma_common::rpc::InProcess;
 use omma_common::serve::ConnectionLimits;
@@ -172,9 +172,9 @@ pub struct Limits {
     /// one address (for IPv6 its first 64 bits).
     #[arg(long, value_name = "REQUESTS", default_value_t = 1024, value_parser = at_least(1_usize))]
     pub max_requests: usize,
-    /// Longest time from a request's first byte to the start of its answer, in seconds. Once the request has arrived,
-    /// at most 30 s remain.
-    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_DEADLINE_SECONDS + 5, value_parser = at_least(1_u64))]
+    /// Longest time from a request's first byte to the start of its answer, in seconds. Within it, the caller's deadline
+    /// holds, or without one 30 s. Keep it within the shard nodes' --retry-window.
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = at_least(1_u64))]
     pub max_request_seconds: u64,
     /// Close an ingest stream that for this many seconds sends nothing or reads none of its answers.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = at_least(1_u64))]

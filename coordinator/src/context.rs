@@ -10,9 +10,8 @@ use omma_common::shutdown::Shutdown;
 use omma_proto::RpcStatus;
 use prost::Message;
 use tonic::Request;
-use tonic::metadata::MetadataMap;
 
-use crate::access::{Access, Admitted, Caller, ClientId, ClientLimits, RefusalCost, RequestMemory, Scope};
+use crate::access::{Access, Admitted, CallTime, Caller, ClientId, ClientLimits, RefusalCost, RequestMemory, Scope};
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
 use crate::scatter::event_poll::EventPoll;
@@ -76,7 +75,7 @@ impl Context {
         let Some(Admitted { caller, client, memory, permit }) = request.extensions().get().cloned() else {
             return Err(ApiError::new(Reason::Internal, "the request was not authenticated"));
         };
-        let (coordinator, deadline) = (Arc::clone(coordinator), deadline_of(request.metadata()));
+        let (coordinator, deadline) = (Arc::clone(coordinator), CallTime::of(request).deadline());
         Ok(Self { coordinator, caller, client, deadline, memory, _permit: permit })
     }
 
@@ -174,13 +173,6 @@ fn find<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>
         Scope::Pinned(_, uid) => map.pinned_collection(uid),
         _ => map.collection(scope.collection()),
     }
-}
-
-/// The caller's deadline, a little earlier, so that our typed error arrives before gRPC ends the call.
-pub(crate) fn deadline_of(metadata: &MetadataMap) -> Deadline {
-    let deadline = Deadline::of(metadata);
-    let margin = (deadline.left() / 20).min(Duration::from_millis(100));
-    deadline.within(deadline.left().saturating_sub(margin))
 }
 
 /// Runs a long computation off the async workers.

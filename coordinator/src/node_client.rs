@@ -48,6 +48,8 @@ pub(crate) struct NodeClient {
     in_flight: AtomicUsize,
     ended: AtomicU64,
     failed: AtomicU64,
+    /// Calls of [`crate::reads::any_node`] that it has served.
+    pub(crate) tasks_done: AtomicU64,
     avoided_until: Mutex<Option<Instant>>,
 }
 
@@ -263,6 +265,7 @@ impl Nodes {
             in_flight: AtomicUsize::default(),
             ended: AtomicU64::default(),
             failed: AtomicU64::default(),
+            tasks_done: AtomicU64::default(),
             avoided_until: Mutex::default(),
         });
         clients.insert(address.to_owned(), Arc::clone(&client));

@@ -162,6 +162,7 @@ class InvalidArgumentError(OmmaError, ValueError):
     - `INVALID_PICTURE`: this is no picture, or a damaged one.
     - `UNSUPPORTED_PICTURE`: the format of the picture is not supported.
     - `PICTURE_TOO_LARGE`: the picture has too many bytes or pixels.
+    - `MESSAGE_TOO_LARGE`: the request or its answer has too many bytes.
     - `INVALID_EMBEDDING`: the embedding has the wrong dimension, or only zeros.
     - `FILE_NOT_FOUND`, `FILE_NOT_READABLE`: there is no file at the path, or it cannot be read.
     - `ID_CONFLICT`: `ingest` has kept another picture that has the id of a folder's file.
@@ -230,13 +231,12 @@ class UnavailableError(OmmaError):
 
 
 class OverloadedError(OmmaError):
-    """Something is full, or too large.
+    """Something is full. A later attempt may succeed.
 
-    - `OVERLOADED`: the server has too many requests.
+    - `OVERLOADED`: the server has too many requests, or could not do this one within the timeout.
     - `INDEX_BEHIND`: too many new images wait to be indexed.
     - `DISK_FULL`: the disks of the server are nearly full.
     - `MEMORY_FULL`: the memory of a node is nearly full.
-    - `MESSAGE_TOO_LARGE`: the request has too many bytes.
     """
 
 
@@ -301,6 +301,9 @@ def from_rpc_error(error: grpc.RpcError, target: str) -> OmmaError:
     if status.code != 0:
         return _from_details(code, status)
     said, reason = call.details() or f"the server returned {code}", _foreign_reason(code)
+    if code == "RESOURCE_EXHAUSTED" and "message larger than max" in said:
+        # gRPC itself has refused it, with a code that would mean "try again".
+        return invalid_argument(said, reason="MESSAGE_TOO_LARGE")
     if code != "UNAVAILABLE":
         return _CLASSES.get(code, OmmaError)(said, code=code, reason=reason)
     advice = next(advice for part, advice in _CONNECTION if part in said)

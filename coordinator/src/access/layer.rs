@@ -13,6 +13,7 @@ use tower::util::{BoxCloneSyncService, service_fn};
 
 use super::Access;
 use super::audit::audit_refused;
+use super::call_time::CallTime;
 use super::caller::{Caller, ClientId, Role};
 use super::limits::{ClientLimits, RequestMemory, reserving};
 use crate::metrics::count_request;
@@ -97,12 +98,13 @@ where
                     Ok(memory) => (memory, &layer.limits),
                     Err(error) => return Ok(error.to_status().into_http()),
                 };
+                let time = CallTime::new(request.headers(), limits.time);
+                request.extensions_mut().insert(time);
                 let request = request.map(|body| reserving(body, memory.clone(), limits));
-                let Ok(answer) = tokio::time::timeout(limits.time, inner.oneshot(request)).await else {
-                    let text = format!("the request was not received and answered within {:?}", limits.time);
-                    let error = ApiError::new(Reason::DeadlineExceeded, text);
-                    let error = error.with_limit("max-request-seconds", limits.time.as_secs());
-                    return Ok(error.to_status().into_http());
+                let Ok(answer) = tokio::time::timeout(time.allowed(), inner.oneshot(request)).await else {
+                    let error =
+                        ApiError::new(Reason::DeadlineExceeded, "the request was not received and answered in time");
+                    return Ok(time.explain(error).to_status().into_http());
                 };
                 Ok(hold_until_sent(answer?, memory))
             }

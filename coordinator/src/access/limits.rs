@@ -31,7 +31,7 @@ pub(crate) struct ClientLimits {
     pub(crate) memory: Arc<FairQuota>,
     pub(crate) refusals: RefusalThrottle,
     delayed: Semaphore,
-    /// Time in which a request must arrive and its answer must begin.
+    /// Longest time in which a request must arrive and its answer must begin.
     pub(super) time: Duration,
     largest_message: usize,
 }

@@ -4,6 +4,7 @@
 //! The layer checks credentials and roles before it reads a message. `api` checks the collection afterwards.
 
 mod audit;
+mod call_time;
 mod caller;
 mod jwt;
 pub mod keys;
@@ -20,6 +21,7 @@ use omma_common::tls::Reloadable;
 use tonic::codegen::http::HeaderMap;
 
 pub(crate) use audit::{AuditEvent, CANCELLED, may_have_taken_effect};
+pub(crate) use call_time::CallTime;
 pub use caller::Role;
 pub(crate) use caller::{Caller, ClientId};
 pub use jwt::JwtConfig;

@@ -54,7 +54,10 @@ pub(super) async fn search_many(
     };
     let freshness = &validate::freshness(request.consistency, &request.session_tokens)?;
     let reader = GroupReader { context: &context, collection: &collection, freshness };
-    let plan = |(i, query)| async move { search::plan(reader, &format!("queries[{i}]"), query).await };
+    let planning = GroupReader { context: &context.with_deadline(context.deadline.for_parts()), ..reader };
+    let plan = |(i, query)| async move {
+        search::plan(planning, &format!("queries[{i}]"), query).await.map_err(ApiError::unfinished_if_late)
+    };
     let planned: Vec<_> = futures::stream::iter(Vec::from_iter(request.queries.iter().enumerate().map(plan)))
         .buffered(PLANNED_AT_ONCE)
         .collect()

@@ -9,6 +9,7 @@ use axum::http::uri::PathAndQuery;
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
 use http_body_util::BodyExt;
+use omma_common::deadline::TIMEOUT_HEADER;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{ClientSemaphores, QuotaGuard};
 use omma_common::serve::ConnectInfo;
@@ -28,8 +29,8 @@ use crate::context::compute;
 /// The services of the gRPC port, with the same layers.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
 
-/// Headers that are passed on: the credentials and the trace.
-const PASSED_ON: [&str; 3] = ["authorization", "traceparent", "tracestate"];
+/// Headers that are passed on: the credentials, the deadline and the trace.
+const PASSED_ON: [&str; 4] = ["authorization", TIMEOUT_HEADER, "traceparent", "tracestate"];
 
 /// A body up to this size is parsed at once.
 const SMALL_BODY_BYTES: usize = 32 << 10;

@@ -91,13 +91,14 @@ fn status_of(code: Code) -> StatusCode {
         Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
         Code::NotFound => StatusCode::NOT_FOUND,
-        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
+        Code::AlreadyExists => StatusCode::CONFLICT,
         Code::FailedPrecondition => StatusCode::PRECONDITION_FAILED,
         Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
         // The usual status for a client that has disconnected.
         Code::Cancelled => StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        // A conflict would tell the client not to try again.
+        Code::Unavailable | Code::Aborted => StatusCode::SERVICE_UNAVAILABLE,
         Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
     }
@@ -108,6 +109,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_status_says_whether_to_try_again() {
+        for reason in Reason::ALL {
+            let answer = RestError::from(ApiError::new(*reason, "x")).answer("");
+            let says =
+                [matches!(answer.status().as_u16(), 429 | 503), answer.headers().contains_key(header::RETRY_AFTER)];
+            assert_eq!(says, [reason.retry_millis().is_some(); 2], "{reason:?}");
+        }
+    }
 
     #[test]
     fn a_failure_says_what_is_wrong_and_when_to_come_back() {

@@ -25,7 +25,10 @@ const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resour
 /// What pages of other web sites may send and see.
 const SHARED: [(HeaderName, &str); 4] = [
     (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, PUT, POST, PATCH, DELETE"),
-    (header::ACCESS_CONTROL_ALLOW_HEADERS, "authorization, content-type, idempotency-key, omma-session-token"),
+    (
+        header::ACCESS_CONTROL_ALLOW_HEADERS,
+        "authorization, content-type, grpc-timeout, idempotency-key, omma-session-token",
+    ),
     (header::ACCESS_CONTROL_EXPOSE_HEADERS, "omma-session-token, retry-after"),
     (RESOURCE_POLICY, "cross-origin"),
 ];

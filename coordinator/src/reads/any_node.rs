@@ -1,5 +1,6 @@
 //! Calls that any shard node can answer, such as the encoding of a query.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
@@ -13,7 +14,8 @@ use crate::error::RetryAction;
 use crate::node_client::NodeRequest;
 use crate::scatter::retry_budget::MAX_RETRY_TIME;
 
-/// After this time without an answer, another node is asked as well: the first may be frozen.
+/// If a node serves no such call for this time, another one is asked as well: the first may be frozen. One that serves others only
+/// has a queue, and asking all nodes would then make each do the work of all.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends `request` to the least busy node, and to another one if that fails or is silent, or if `check` refuses its answer,
@@ -38,15 +40,24 @@ pub(crate) async fn ask<R: NodeRequest, T>(
             }
         }
         match untried.next() {
-            Some(node) => tries.push(node.call(context.deadline, request.clone()).map_ok(move |answer| (node, answer))),
+            Some(node) => tries.push(node.call(context.deadline, request.clone()).map_ok(move |answer| {
+                node.tasks_done.fetch_add(1, Ordering::Relaxed);
+                (node, answer)
+            })),
             None if tries.is_empty() => return Err(last),
             None => {}
         }
         let answer = match untried.len() {
             // Each try ends by the deadline.
             0 => tries.next().await,
-            // The node may be frozen: another one is called in parallel.
-            _ => tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await.unwrap_or_default(),
+            left => loop {
+                let progress = || nodes[nodes.len() - left - 1].tasks_done.load(Ordering::Relaxed);
+                let before = progress();
+                match tokio::time::timeout(SILENCE_TIMEOUT, tries.next()).await {
+                    Err(_) if progress() != before => {}
+                    answer => break answer.unwrap_or_default(),
+                }
+            },
         };
         match answer.map(|answer| answer.map(|(node, answer)| check(&node.address, answer))) {
             Some(Ok(Ok(checked))) => return Ok(checked),

@@ -51,7 +51,7 @@ async fn a_message_of_millions_of_parts_is_refused() {
     let part = [0x12, 0].repeat(10 << 20);
     for path in ["/omma.v1.SearchService/BatchSearch", "/omma.v1.ImageService/PutImages"] {
         let refusal = send(&clients.channel, path, part.clone()).await;
-        assert_eq!((refusal.code(), reason_of(&refusal)), (Code::ResourceExhausted, Some(Reason::MessageTooLarge)));
+        assert_eq!((refusal.code(), reason_of(&refusal)), (Code::InvalidArgument, Some(Reason::MessageTooLarge)));
         assert_eq!(metadata_of(&refusal, "limit_name").as_deref(), Some("message fields"));
         assert_eq!(metadata_of(&refusal, "limit").as_deref(), Some(MAX_FIELDS.to_string().as_str()));
     }

@@ -152,7 +152,7 @@ async fn invalid_requests_are_refused_and_store_nothing() {
     // Larger than a message.
     let huge = pb::NewImage { content: Some(Content::Picture(Bytes::from(vec![1; 33 << 20]))), ..ok() };
     let error = clients.put(vec![huge]).await.unwrap_err();
-    assert!(matches!(error.code(), Code::OutOfRange | Code::ResourceExhausted), "{error}");
+    assert!(matches!(error.code(), Code::OutOfRange | Code::InvalidArgument), "{error}");
     // Larger than a picture.
     let large = pb::NewImage { content: Some(Content::Picture(Bytes::from(vec![1; 17 << 20]))), ..ok() };
     assert_eq!(reason_of(&clients.put(vec![large]).await.unwrap_err()), Some(Reason::PictureTooLarge));

@@ -15,6 +15,7 @@ mod browser;
 mod collections;
 mod conditional_puts;
 mod damage;
+mod deadlines;
 mod disk_faults;
 mod duplicates;
 mod every_metric;

@@ -2,6 +2,7 @@
 
 mod access;
 mod backup;
+mod batch;
 mod duplicates;
 mod encode;
 mod errors;

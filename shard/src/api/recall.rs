@@ -7,6 +7,7 @@ use omma_proto::internal::v1::{
     GroupRequestHeader, PutImagesRequest, PutImagesResponse, PutRecord, RecallPutRequest, RecallPutResponse,
 };
 use omma_proto::v1::{DuplicatesOfImage, PutResult};
+use tonic::Code;
 
 use super::shard_api::{ApiResult, ShardApi};
 use crate::group::Barrier;
@@ -30,7 +31,14 @@ impl ShardApi {
                 all.filter(|(at, _)| !known.contains_key(at)).map(|(_, new)| new).unzip();
         }
         if !request.images.is_empty() {
-            rest = self.put(request, deadline).await?;
+            let left = request.images.len();
+            match self.put(request, deadline).await {
+                // As the error of the whole call, it would say that nothing is stored.
+                Err(error) if error.reason.code() == Code::ResourceExhausted && !known.is_empty() => {
+                    rest.results = vec![PutResult { error: Some(error.to_rpc_status()), ..PutResult::default() }; left];
+                }
+                answer => rest = answer?,
+            }
         }
         let mut new = rest.results.into_iter();
         let results = (0..count as u32).filter_map(|at| known.remove(&at).or_else(|| new.next())).collect();

@@ -13,7 +13,7 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::PutResult;
 use omma_proto::v1::new_image::Content;
 
-use super::duplicates::duplicates_of;
+use super::batch::Batch;
 use super::shard_api::{ApiResult, ShardApi};
 use super::{group_commit, recall};
 use crate::features::on_write::RecordBuilder;
@@ -41,13 +41,17 @@ impl ShardApi {
         }
         let flow = Flow { client: request.client, urgent: false };
         let encodes = request.images.iter().any(|i| matches!(i.content, Some(Content::Picture(_))));
-        let asks: Vec<bool> = request.images.iter().map(|image| image.find_duplicates).collect();
-        let builder = RecordBuilder { node: &self.node, state: &shard.state, header: &header, flow, deadline };
-        let prepared = builder.records(request.images).await?;
-        // Before the write, so that two copies never name each other.
-        let duplicates = Box::pin(duplicates_of(&builder, &prepared, &asks)).await?;
+        let builder = RecordBuilder {
+            node: &self.node,
+            state: &shard.state,
+            header: &header,
+            flow,
+            deadline: deadline.for_parts(),
+        };
+        let batch = Batch::prepare(&builder, request.images).await?;
+        let (is_partial, Batch { records: prepared, duplicates }) = (batch.unfinished().is_some(), batch);
         if encodes {
-            group_commit::delay(self.node.encoder.backlog(flow), deadline).await;
+            group_commit::delay(self.node.encoder.backlog(flow), builder.deadline).await;
         }
         let mut intents = request.intents.into_iter();
         let records = Vec::from_iter(prepared.iter().zip(duplicates).filter_map(|(record, duplicates)| {
@@ -56,7 +60,7 @@ impl ShardApi {
         }));
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
-            false => self.propose_put(&shard, &header, &request.request_id, records, deadline).await?,
+            false => self.propose_put(&shard, &header, &request.request_id, records, is_partial, deadline).await?,
         };
         let mut effects = outcome.effects.into_iter();
         let results = ids.into_iter().zip(prepared).map(|(id, prepared)| match prepared {
@@ -73,13 +77,15 @@ impl ShardApi {
         header: &GroupRequestHeader,
         request_id: &str,
         mut records: Vec<PutRecord>,
+        is_partial: bool,
         deadline: Deadline,
     ) -> ApiResult<(ImageOutcome, u64)> {
         loop {
             let announced =
                 shard.state.collection(header.collection_uid).map_or(0, |stored| stored.last_subscription_id);
             let watchlist = self.node.watchlist(header.collection_uid, announced, deadline).await?;
-            let mut put = PutRecords { last_subscription_id: Some(watchlist.last_id), ..put_of(header, records) };
+            let mut put =
+                PutRecords { last_subscription_id: Some(watchlist.last_id), is_partial, ..put_of(header, records) };
             if watchlist.is_empty() {
                 return shard.propose_command(command_for(header, request_id, Command::Put(put)), deadline).await;
             }

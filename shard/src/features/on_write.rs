@@ -1,7 +1,7 @@
 //! Turns the images of a put into records. A picture is decoded once, for all fields.
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
@@ -17,7 +17,6 @@ use omma_proto::internal::v1::{CarryOver, GroupRequestHeader, Origin, PutMode, P
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{Embedding, NewImage};
 use prost::Message;
-use tonic::Code;
 
 use super::deriver::{Deriver, Draft, Input};
 use super::deriver_of;
@@ -42,22 +41,10 @@ pub(crate) struct RecordBuilder<'a> {
 type Task<'a> = (FieldView<'a>, &'static dyn Deriver);
 
 impl<'a> RecordBuilder<'a> {
-    /// The record of each image, or its permanent error. A temporary error fails the whole call, so that the client can retry
-    /// it.
-    pub(crate) async fn records(&self, images: Vec<NewImage>) -> Result<Vec<Result<PutRecord, ApiError>>, ApiError> {
-        let images = images.into_iter().enumerate();
-        let records = futures::stream::iter(images.map(|(position, image)| self.record(position, image)));
-        let mut records = records.buffered(MAX_CONCURRENT_PICTURES);
-        let mut prepared = Vec::new();
-        while let Some(record) = records.next().await {
-            match record {
-                Err(error) if !matches!(error.reason.code(), Code::InvalidArgument | Code::FailedPrecondition) => {
-                    return Err(error);
-                }
-                record => prepared.push(record),
-            }
-        }
-        Ok(prepared)
+    /// The record of each image, or why it has none.
+    pub(crate) fn records(&self, images: Vec<NewImage>) -> impl Stream<Item = Result<PutRecord, ApiError>> {
+        let records = images.into_iter().enumerate().map(|(position, image)| self.record(position, image));
+        futures::stream::iter(records).buffered(MAX_CONCURRENT_PICTURES)
     }
 
     async fn record(&self, position: usize, mut image: NewImage) -> Result<PutRecord, ApiError> {

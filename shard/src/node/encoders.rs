@@ -129,6 +129,7 @@ impl Node {
         };
         let mut client = self.client_of(node).map_err(|why| failed(None, &why))?;
         let answer = deadline.run("encoding on another node", client.encode_picture(deadline.request(request))).await?;
-        answer.map(tonic::Response::into_inner).map_err(|status| failed(reason_of(&status), status.message()))
+        let late = deadline.passed().then_some(Reason::DeadlineExceeded);
+        answer.map(tonic::Response::into_inner).map_err(|status| failed(reason_of(&status).or(late), status.message()))
     }
 }

@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::{Request, Response};
 
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, RefusalCost, Scope};
+use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, Scope};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
@@ -43,7 +43,7 @@ where
 {
     let (context, begun) = (Context::new(&api.0, &request)?, Instant::now());
     let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
-    let message = request.into_inner();
+    let (time, message) = (CallTime::of(&request), request.into_inner());
     let (scope, bytes) = (scope(&message), message.encoded_len());
     let collection = context.audited_name(scope);
     rpc_span::note_collection(&collection);
@@ -53,7 +53,7 @@ where
         Ok(()) => context.deadline.run(rpc, handler(context.clone(), message)).await.and_then(|answer| answer),
         Err(denied) => Err(denied),
     };
-    let answer = answer.and_then(check_size);
+    let answer = answer.and_then(check_size).map_err(|error| time.explain(error));
     log(rpc, begun.elapsed(), answer.as_ref().err());
     event.outcome = answer.as_ref().err().map_or("OK", |e| e.reason.name());
     count_request(context.caller.tenant.as_deref(), event.outcome);

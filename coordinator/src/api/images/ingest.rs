@@ -14,10 +14,9 @@ use std::time::{Duration, Instant};
 use futures::future::OptionFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
-use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason, metadata_of, reason_of};
 use omma_common::fair::QuotaGuard;
-use omma_common::limits::{DEFAULT_DEADLINE_SECONDS, MAX_MESSAGE_BYTES};
+use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::telemetry;
@@ -28,16 +27,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::http::HeaderMap;
-use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use self::destination::Destination;
 use self::image::{Written, answered, maybe_stored, missing_collection, write_image};
-use crate::access::{AuditEvent, CANCELLED, RefusalCost, Role};
+use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, Role};
 use crate::api::Api;
 use crate::api::call::RpcResult;
-use crate::context::{Context, deadline_of};
+use crate::context::Context;
 use crate::validate;
 
 /// Memory of the task and the call that write one image, however small that is.
@@ -71,8 +69,7 @@ struct Ingest {
     audited: BTreeSet<Arc<str>>,
     /// Collections that may have a stored image, and why that is unknown.
     maybe_stored: BTreeMap<Arc<str>, &'static str>,
-    /// The deadline of the whole stream, if the client set one.
-    deadline: Option<Deadline>,
+    time: CallTime,
     connection: Option<ConnectInfo>,
     writes: JoinSet<Result<Written, ApiError>>,
     /// The image that each task writes.
@@ -116,7 +113,7 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
     let now = Instant::now();
     let ingest = Ingest {
         context: Context::new(&api.0, &request)?,
-        deadline: stream_deadline(request.metadata()),
+        time: CallTime::of(&request),
         connection: request.extensions().get().cloned(),
         headers: request.metadata().clone().into_headers(),
         inbound: request.into_inner(),
@@ -153,14 +150,6 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
     });
     let answers = ReceiverStream::new(answers).map(Ok).chain(ended.into_stream().filter_map(ready));
     Ok(Response::new(answers.boxed()))
-}
-
-/// The stream's deadline, if it is earlier than that of a single image. The client enforces later ones.
-fn stream_deadline(metadata: &MetadataMap) -> Option<Deadline> {
-    metadata.get("grpc-timeout")?;
-    let deadline = deadline_of(metadata);
-    let most = Duration::from_secs(DEFAULT_DEADLINE_SECONDS - 1);
-    (deadline.left() < most).then_some(deadline)
 }
 
 /// How many images are written at once, after an answer that took this time: as many as are answered soon. A model may
@@ -254,9 +243,7 @@ impl Ingest {
             self.context.authorise(&self.destination.scope())?;
             validate::collection_name("collection", &self.destination.name)?;
         }
-        let image_deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));
-        let deadline = self.deadline.map_or(image_deadline, |stream| stream.min(image_deadline));
-        let (context, bytes) = (self.context.with_deadline(deadline), message.encoded_len());
+        let (context, bytes) = (self.context.with_deadline(self.time.deadline_of_message()), message.encoded_len());
         let pending = PendingImage {
             sequence: message.sequence,
             collection: self.collection.clone(),
@@ -318,7 +305,7 @@ impl Ingest {
         if self.newest_writes.get_mut(&id).is_some_and(|turn| turn.try_recv() == Err(TryRecvError::Closed)) {
             self.newest_writes.remove(&id);
         }
-        let answer = answered(sequence, id, put);
+        let answer = answered(sequence, id, put.map_err(|error| self.time.explain(error)));
         let error = answer.result.as_ref().and_then(|result| result.error.as_ref());
         let wait = self.context.refusal_delay(error.and_then(|error| RefusalCost::of_code(error.code.into(), bytes)));
         self.paused_until = self.paused_until.max(Instant::now() + wait);

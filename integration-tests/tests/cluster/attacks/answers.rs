@@ -46,7 +46,7 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
         }
         at_once = 1;
     }
-    Ok("`INVALID_ARGUMENT`; the answers `RESOURCE_EXHAUSTED`, `MESSAGE_TOO_LARGE`".into())
+    Ok("`INVALID_ARGUMENT`; the answers `MESSAGE_TOO_LARGE`".into())
 }
 
 /// Number of concurrent batches, each with an answer of 20 MB.

@@ -150,7 +150,7 @@ pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
         }
         ensure!(too_large > 0, "{path}: none was too large");
     }
-    Ok("`RESOURCE_EXHAUSTED`, before they are decoded".into())
+    Ok("`MESSAGE_TOO_LARGE`, before they are decoded".into())
 }
 
 pub(crate) async fn huge_headers(client: &Client) -> Result<String> {
@@ -194,8 +194,9 @@ pub(crate) async fn reflection(client: &Client) -> Result<String> {
 pub(crate) async fn oversize(client: &Client) -> Result<String> {
     let picture = vec![0xFF; 40 << 20];
     let status = client.put(COLLECTION, vec![picture_image("a", picture.into())]).await.err().context("taken")?;
-    ensure!(status.code() == Code::ResourceExhausted, "{status:?}");
-    Ok("RESOURCE_EXHAUSTED, MESSAGE_TOO_LARGE".into())
+    ensure!(status.code() == Code::InvalidArgument, "{status:?}");
+    ensure!(reason_of(&status) == Some(Reason::MessageTooLarge), "{status:?}");
+    Ok("INVALID_ARGUMENT, MESSAGE_TOO_LARGE".into())
 }
 
 pub(crate) async fn long_name(client: &Client) -> Result<String> {

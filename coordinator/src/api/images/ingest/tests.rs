@@ -1,19 +1,5 @@
 use super::*;
 
-#[test]
-fn only_deadlines_in_the_near_future_limit_the_stream() {
-    let with = |timeout: Option<&str>| {
-        let mut metadata = MetadataMap::new();
-        if let Some(t) = timeout {
-            metadata.insert("grpc-timeout", t.parse().unwrap());
-        }
-        stream_deadline(&metadata).is_some()
-    };
-    assert!(!with(None));
-    assert!(!with(Some("1H")));
-    assert!(with(Some("5S")));
-}
-
 /// Images at once, and the longest wait, with an encoder that takes `each` picture by itself.
 fn settled(each: Duration) -> (usize, Duration) {
     let (mut at_once, mut longest) = (FIRST_AT_ONCE, Duration::ZERO);

@@ -143,7 +143,7 @@ fn a_clients_queries_do_not_wait_for_its_writes() {
 #[test]
 fn tenants_get_equal_time_whatever_their_entries_cost_and_save_none_up() {
     let (queue, costs) = (FairQueue::new(ANY), [100, 10]);
-    let fill = |tenant: usize, lanes| {
+    let fill = |tenant: usize, lanes: u64| {
         for n in 0..200 {
             queue.push(Lane { models: n % lanes, ..flow(tenant as u64) }, in_seconds(60), tenant);
         }

@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use omma_common::deadline::Deadline;
 use serde_json::Value;
 
+use omma_common::error::Reason;
+
 use super::*;
 use crate::model::layout::TextFiles;
 use crate::tests::{config, deadline};
