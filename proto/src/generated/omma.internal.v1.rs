@@ -1649,6 +1649,9 @@ pub struct StoredOutcome {
     /// See GroupRequestHeader.request_scope.
     #[prost(fixed64, tag = "8")]
     pub request_scope: u64,
+    /// See PutRecords.is_partial.
+    #[prost(bool, tag = "9")]
+    pub is_partial: bool,
 }
 impl ::prost::Name for StoredOutcome {
     const NAME: &'static str = "StoredOutcome";
@@ -2252,6 +2255,9 @@ pub struct PutRecords {
     /// The group, as the origin of the events.
     #[prost(uint32, tag = "6")]
     pub group_id: u32,
+    /// The request has further images that were not ready in time. A retry may add them.
+    #[prost(bool, tag = "7")]
+    pub is_partial: bool,
 }
 impl ::prost::Name for PutRecords {
     const NAME: &'static str = "PutRecords";
@@ -7021,6 +7027,9 @@ pub struct EncodeTextRequest {
     /// See EncodePictureRequest.vector_space_id.
     #[prost(string, tag = "2")]
     pub vector_space_id: ::prost::alloc::string::String,
+    /// See EncodePictureRequest.client.
+    #[prost(fixed64, tag = "3")]
+    pub client: u64,
 }
 impl ::prost::Name for EncodeTextRequest {
     const NAME: &'static str = "EncodeTextRequest";

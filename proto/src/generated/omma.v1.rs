@@ -9440,7 +9440,9 @@ pub mod image_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Stores a few images and answers once for all of them. Each image has its own outcome.
+        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
+        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
+        /// request, which goes on with them. If none is done, the call fails with that error.
         pub async fn put_images(
             &mut self,
             request: impl tonic::IntoRequest<super::PutImagesRequest>,
@@ -9662,7 +9664,9 @@ pub mod image_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ImageServiceServer.
     #[async_trait]
     pub trait ImageService: std::marker::Send + std::marker::Sync + 'static {
-        /// Stores a few images and answers once for all of them. Each image has its own outcome.
+        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
+        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
+        /// request, which goes on with them. If none is done, the call fails with that error.
         async fn put_images(
             &self,
             request: tonic::Request<super::PutImagesRequest>,

@@ -140,8 +140,9 @@ impl Encoder {
         config.waiting_bytes = config.waiting_bytes.max(config.max_picture_bytes);
         let budget = Arc::new(Budget::new(config.decode_memory));
         let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
-        // The pictures of jobs are thumbnails.
-        let for_jobs = EncoderConfig { waiting_bytes: 2 * DEFAULT_MAX_PICTURE_BYTES, ..config.clone() };
+        // The pictures of jobs are thumbnails, and they limit their number themselves.
+        let queue = config.queue.max(EncoderConfig::default().queue);
+        let for_jobs = EncoderConfig { queue, waiting_bytes: 2 * DEFAULT_MAX_PICTURE_BYTES, ..config.clone() };
         let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;
         let default_model = LoadedModel::open(model, &runtime, &config, [&requests, &jobs])?;
         Ok(Self(Arc::new(Inner { config, runtime, default_model, requests, jobs })))
@@ -255,15 +256,21 @@ impl Encoder {
             .unwrap_or_default())
     }
 
-    /// Decodes a thumbnail: in `flow`, or without one for a job. The result has at least the usual size
+    /// Decodes a thumbnail, for a request or for a job. The result has at least the usual size
     /// of a thumbnail, unless this one is smaller.
     ///
     /// # Errors
     /// As [`Encoder::encode`], and if it has more pixels than any thumbnail.
-    pub async fn pixels(&self, thumbnail: Bytes, flow: Option<Flow>, deadline: Deadline) -> Result<RgbImage, ApiError> {
+    pub async fn pixels(
+        &self,
+        thumbnail: Bytes,
+        flow: Flow,
+        is_of_job: bool,
+        deadline: Deadline,
+    ) -> Result<RgbImage, ApiError> {
         let order = Order { framings: Vec::new(), options: Options { pixels: true, ..Options::default() } };
-        let pipeline = if flow.is_some() { &self.0.requests } else { &self.0.jobs };
-        Ok(pipeline.encode(thumbnail, Vec::new(), flow.unwrap_or(Flow::COMMON), deadline, order).await?.pixels)
+        let pipeline = if is_of_job { &self.0.jobs } else { &self.0.requests };
+        Ok(pipeline.encode(thumbnail, Vec::new(), flow, deadline, order).await?.pixels)
     }
 }
 

@@ -65,8 +65,10 @@ pub(crate) trait Deriver: Sync {
 /// An image whose values are being computed.
 pub(crate) struct Draft<'a> {
     pub(crate) node: &'a Node,
-    /// Its place in the encoder's queues; `None` in a job, which only gets the time that requests leave.
-    pub(crate) flow: Option<Flow>,
+    /// Its place in the encoder's queues.
+    pub(crate) flow: Flow,
+    /// Jobs have queues of their own.
+    pub(crate) is_of_job: bool,
     pub(crate) deadline: Deadline,
     /// Those that are stored, sent, or computed so far.
     pub(crate) values: Values,
@@ -84,9 +86,20 @@ pub(crate) struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     /// An image of which only these values are known.
-    pub(crate) fn new(node: &'a Node, flow: Option<Flow>, deadline: Deadline, values: Values) -> Self {
+    pub(crate) fn new(node: &'a Node, flow: Flow, deadline: Deadline, values: Values) -> Self {
         let (picture, sent_file_attributes, decoded, embedded) = Default::default();
-        Self { node, flow, deadline, values, picture, sent_file_attributes, keep_gps: false, decoded, embedded }
+        Self {
+            node,
+            flow,
+            is_of_job: false,
+            deadline,
+            values,
+            picture,
+            sent_file_attributes,
+            keep_gps: false,
+            decoded,
+            embedded,
+        }
     }
 
     /// A small JPEG, with a shorter side of mostly 256 pixels. A write has it even if the collection keeps none.
@@ -96,7 +109,7 @@ impl<'a> Draft<'a> {
 
     /// The thumbnail, decoded in the sandbox. It has at least one pixel.
     pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
-        self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.deadline).await
+        self.node.encoder.pixels(self.thumbnail().clone(), self.flow, self.is_of_job, self.deadline).await
     }
 
     /// The boxes that a sender has named in the picture: now, or else earlier.
@@ -120,8 +133,8 @@ impl<'a> Draft<'a> {
             vector_space_id: field.space_id().to_owned(),
             parts: parts.into(),
             boxes: self.boxes(),
-            client: self.flow.map_or(0, |flow| flow.client),
-            background: self.flow.is_none(),
+            client: self.flow.client,
+            background: self.is_of_job,
             ..EncodePictureRequest::default()
         };
         Ok(self.node.encode_anywhere(request, self.deadline).await?.to_value())

@@ -48,7 +48,7 @@ impl<'a> RecordBuilder<'a> {
     }
 
     async fn record(&self, position: usize, mut image: NewImage) -> Result<PutRecord, ApiError> {
-        let mut draft = Draft::new(self.node, Some(self.flow), self.deadline, self.sent_values(&mut image)?);
+        let mut draft = Draft::new(self.node, self.flow, self.deadline, self.sent_values(&mut image)?);
         let (mut content_digest, mut tasks) = (Bytes::new(), self.tasks(|_, deriver| deriver.input() == Input::Field)?);
         if let Some(Content::Picture(picture)) = image.content {
             image.file_attributes.extend(file_attributes::of_boxes(&image.boxes));

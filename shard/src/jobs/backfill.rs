@@ -13,6 +13,7 @@ use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::Values;
 use omma_common::schema::{FieldView, Schema};
+use omma_encoder::Flow;
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader};
 use tonic::Code;
 
@@ -30,7 +31,7 @@ const MAX_IMAGES: usize = 512;
 const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
 /// Pictures in flight for each node with a GPU, which needs full batches.
 const IN_FLIGHT_ON_GPU: usize = 32;
-/// Time limit for one image. It only gets the processor time that requests leave.
+/// Time limit for one image. On a busy node it only gets a share of the processors.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Step<'_> {
@@ -97,7 +98,7 @@ impl Step<'_> {
         // All end by the same deadline, so that the step does.
         let deadline = Deadline::after(TIMEOUT);
         let calls: Vec<_> =
-            documents.into_iter().map(|document| compute(node, header.into(), field, document, deadline)).collect();
+            documents.into_iter().map(|document| compute(node, header, field, document, deadline)).collect();
         let computed: Vec<_> = futures::stream::iter(calls).buffer_unordered(self.in_flight()).collect().await;
         self.turn = None;
         let (mut values, mut unusable, mut failure) = (Vec::new(), 0, None);
@@ -117,13 +118,15 @@ impl Step<'_> {
 /// A document's value of a field, and those of the fields whose input that is.
 async fn compute(
     node: &Node,
-    schema: Schema<'_>,
+    header: &GroupRequestHeader,
     field: FieldView<'_>,
     document: Document,
     deadline: Deadline,
 ) -> Result<ComputedValue, ApiError> {
     let input_version = field.computed_from().and_then(|input| document.versions.get(&input.id)).copied().unwrap_or(0);
-    let (mut draft, mut computed) = (Draft::new(node, None, deadline, document.values), Values::new());
+    let flow = Flow { client: node.accounts.client_of(header.collection_uid), urgent: false };
+    let mut draft = Draft { is_of_job: true, ..Draft::new(node, flow, deadline, document.values) };
+    let (schema, mut computed) = (Schema::from(header), Values::new());
     for own in Vec::from_iter(schema.added().filter(|other| other.id == field.id || other.base().id == field.id)) {
         let Some(deriver) = deriver_of(own)? else { continue };
         let value = deriver.derive(own, &draft).await?;

@@ -22,7 +22,7 @@ use crate::node::remote::Purpose;
 
 /// Images of a step: at least, and at most.
 const IMAGES: (usize, usize) = (16, 2048);
-/// Time limit of a step. Verification only gets the processor time that requests leave.
+/// Time limit of a step. On a busy node, verification only gets a share of the processors.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A grouping that has begun.

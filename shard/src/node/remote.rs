@@ -69,6 +69,14 @@ impl<'a> RemoteCollection<'a> {
         Self { node, metadata: node.metadata.current(), header, purpose, deadline }
     }
 
+    /// Who is charged with the time of the encoder and the comparer.
+    pub(crate) fn tenant(&self) -> u64 {
+        match self.purpose {
+            Purpose::Request { client } => client,
+            Purpose::Job => self.node.accounts.client_of(self.header.collection_uid),
+        }
+    }
+
     /// The shard groups that have images.
     pub(crate) fn groups(&self) -> Vec<&Group> {
         self.metadata.groups.iter().filter(|group| !group.slots.is_empty()).collect()

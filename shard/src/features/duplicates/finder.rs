@@ -178,7 +178,7 @@ impl<'a> Finder<'a> {
         let Some(space_id) = self.model_space().filter(|_| !thumbnail.is_empty()) else { return Ok(Bytes::new()) };
         let RemoteCollection { node, purpose, deadline, .. } = self.collection;
         let vector_space_id = space_id.to_owned();
-        let (picture, client, background) = (thumbnail.clone(), purpose.client(), purpose == Purpose::Job);
+        let (picture, client, background) = (thumbnail.clone(), self.collection.tenant(), purpose == Purpose::Job);
         match node
             .encode_anywhere(
                 EncodePictureRequest { picture, vector_space_id, client, background, ..Default::default() },
@@ -286,7 +286,10 @@ impl<'a> Finder<'a> {
         let comparer = if purpose == Purpose::Job { &node.job_comparer } else { &node.comparer };
         let mut looks = match pairs.is_empty() {
             true => Vec::new().into_iter(),
-            false => comparer.compare(subject.thumbnail.clone(), pairs, purpose.client(), deadline).await?.into_iter(),
+            false => comparer
+                .compare(subject.thumbnail.clone(), pairs, self.collection.tenant(), deadline)
+                .await?
+                .into_iter(),
         };
         let result =
             |candidate: &&Subject| match is_in_doubt(candidate) {
