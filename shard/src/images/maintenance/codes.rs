@@ -14,7 +14,11 @@ use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::VectorIndex;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::documents::Images;
+use crate::images::store::keys;
 
+/// The new index takes over once its graphs lack no more embeddings than this, and no more than a part. Searches scan these in
+/// milliseconds.
+const MAX_UNLINKED: usize = 16_384;
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(600);
 
@@ -47,17 +51,19 @@ pub(super) fn replace(
 ) -> Result<bool, StateError> {
     let new = VectorIndex::new(LiveIndex::new(old.index.config().clone())?);
     let may_continue = || is_needed() && !new.index.has_codes() && !data.config.memory.is_half_full();
+    let mut unread = 0;
     // No tombstone is missed: only this thread deletes them.
-    let catch_up = || match data.moment(collection.uid) {
+    let mut catch_up = || match data.moment(collection.uid) {
         Ok(now) if may_continue() => {
             let images = Images { table: &now.table, collection: &now.collection };
-            data.catch_up_vector(&images, field, &new, || ()).map(|()| may_continue())
+            let from = std::mem::replace(&mut unread, keys::version(now.applied + 1, 0));
+            data.catch_up_vector(&images, field, &new, from, || ()).map(|()| may_continue())
         }
         _ => Ok(false),
     };
     while catch_up()? {
-        // Writes wait while the rest is read.
-        if new.index.unindexed() <= BATCH_SIZE {
+        if new.index.unindexed() <= MAX_UNLINKED.min(data.config.part_rows) {
+            // Writes wait while the last ones are read.
             let apply_lock = data.apply_lock.lock();
             if !catch_up()? {
                 break;

@@ -47,7 +47,9 @@ impl ReplicaData {
         };
         let images = Images { table: &*self.table, collection: stored };
         for (field, config) in images.schema().fields.keys().filter_map(|id| Some((*id, config.index(stored, *id)?))) {
-            self.catch_up_vector(&images, field, &*indexes.vector_or_new(field, config)?, || REPLAYED_IMAGES.inc())?;
+            let vector = indexes.vector_or_new(field, config)?;
+            // The checkpoint may end amid the embeddings of an image.
+            self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark, || REPLAYED_IMAGES.inc())?;
         }
         let has_dropped = |id| !images.schema().fields.contains_key(&id);
         if stored::filterable(schema_of(&indexes.restored)).any(has_dropped) {
@@ -57,20 +59,20 @@ impl ReplicaData {
         Ok(indexes)
     }
 
-    /// Gives an index what has changed in the table since its watermark. Calls `count` for each later value.
+    /// Gives an index what has changed in the table from the version `watermark` on. Calls `count` for each later value.
     pub(in crate::images) fn catch_up_vector(
         &self,
         images: &Images<TableView>,
         field: FieldId,
         vector: &VectorIndex,
+        watermark: Version,
         count: impl Fn(),
     ) -> Result<(), StateError> {
         let (table, uid) = (images.table, images.collection.uid);
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
             vector.remove(keys::trailing_key(&entry?.0)?);
         }
-        // The checkpoint may end amid the embeddings of an image.
-        let (watermark, mut later) = (vector.index.stats().watermark, VecDeque::new());
+        let mut later = VecDeque::new();
         for entry in table.range(keys::later_version(uid, field, 0)..=keys::later_version(uid, field, Version::MAX)) {
             let (version, doc) = entry?;
             let (version, doc) = (keys::trailing_key(&version)?, open_u64("document of a version", &doc)?);

@@ -58,10 +58,19 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
 
 #[test]
 fn a_small_index_gets_its_embeddings_back_and_misses_no_write_meanwhile() {
+    // With small parts, the graphs are built before the new index takes over.
+    [500, 5_000].into_iter().for_each(get_embeddings_back);
+}
+
+fn get_embeddings_back(part_rows: usize) {
     let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
     let centre = [Vec::from_iter((0..WIDE_DIMENSION).map(|_| rng.random_range(-1.0..1.0f32)))];
-    let config =
-        ImagesConfig { codes_above_bytes: 10_000 * WIDE_DIMENSION, exact_below: usize::MAX, ..ImagesConfig::default() };
+    let config = ImagesConfig {
+        codes_above_bytes: 10_000 * WIDE_DIMENSION,
+        part_rows,
+        exact_below: usize::MAX,
+        ..ImagesConfig::default()
+    };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let vector = || state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
     let mut items: Vec<_> = (0..1_500).map(|i| (format!("i{i}"), near(rng, &centre, 1.0, |x, _| x))).collect();
