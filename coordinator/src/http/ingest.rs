@@ -51,6 +51,9 @@ struct IngestResult {
     id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     effect: Option<pb::PutEffect>,
+    /// The stored copies, if the line has asked for them and there are some.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    duplicates: Vec<pb::Duplicate>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Failure>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,7 +67,7 @@ impl IngestResult {
 
     fn of(answer: pb::IngestImagesResponse) -> Self {
         let result = answer.result.unwrap_or_default();
-        let stored = Self { effect: Some(result.effect()), ..Self::default() };
+        let stored = Self { effect: Some(result.effect()), duplicates: result.duplicates, ..Self::default() };
         let outcome = result.error.map_or(stored, Self::failed);
         Self { line: Some(answer.sequence), id: Some(result.id), session_token: answer.session_token, ..outcome }
     }
