@@ -17,6 +17,8 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
         gauge("omma_collection_images", "Images in the groups that this node leads.", sum(|one| one.image_count));
         let help = "Size of the values of all fields in the groups that this node leads.";
         gauge("omma_collection_stored_bytes", help, sum(|one| one.totals.values().map(|field| field.bytes).sum()));
+        let help = "Size of the events of subscriptions in the groups that this node leads.";
+        gauge("omma_collection_event_bytes", help, sum(|one| one.event_bytes));
         let memory = shards.iter().map(|shard| shard.state.collection_memory_bytes(collection.uid)).sum();
         gauge("omma_collection_memory_bytes", "Memory of the indexes in all replicas on this node.", memory);
     }
