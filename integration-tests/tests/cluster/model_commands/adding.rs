@@ -56,7 +56,7 @@ async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
     home.says("index pictures", "6 unchanged")?;
     home.fails("collection add-model photos tiny/dinov2 --background", "needs thumbnails")?;
     let added = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
-    ensure!(home.says("jobs skipped 1", "reason")?.matches("no thumbnail").count() == 6);
+    ensure!(home.says("jobs skipped 1", "REASON")?.matches("no thumbnail").count() == 6);
     ensure!(added.contains("efficientnet-lite0 stays the default"), "{added}");
     home.says("search pictures/1.jpg --model dinov2", "dinov2 has not seen 6 images")?;
     home.says("index pictures/1.jpg", "1 with new embeddings")?;
