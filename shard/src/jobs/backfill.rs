@@ -129,7 +129,11 @@ async fn compute(
     let (schema, mut computed) = (Schema::from(header), Values::new());
     for own in Vec::from_iter(schema.added().filter(|other| other.id == field.id || other.base().id == field.id)) {
         let Some(deriver) = deriver_of(own)? else { continue };
-        let value = deriver.derive(own, &draft).await?;
+        let value = match deriver.derive(own, &draft).await {
+            // A decoder may crash by accident, and the cursor would pass the image for good.
+            Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(own, &draft).await?,
+            value => value?,
+        };
         draft.values.insert(own.id, value.clone());
         computed.insert(own.id, value);
     }

@@ -24,7 +24,6 @@ use omma_common::fair::Permits;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::stored;
 use omma_common::slot::SlotSet;
-use omma_common::tenant;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, SetFields};
@@ -105,12 +104,12 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
     let (mut reporter, deadline) =
         (Reporter::new(node, id), Duration::from_secs(node.config.flags.job_progress_deadline));
     let (mut part, mut stall, mut attempt, mut grouping) = (JobPart::default(), Stall::default(), None, None);
-    while let Some((job, tenant)) = job_with_work(node, id, group) {
-        let asked = Instant::now();
+    while let Some(job) = job_with_work(node, id, group) {
+        let (asked, tenant) = (Instant::now(), node.accounts.client_of(job.collection_uid));
         let turn = turns.take(&job, tenant).await;
         // It may have been paused meanwhile.
         let shard = node.local_replica(group).filter(|shard| shard.replica.status().role == Role::Leader);
-        let (Some((job, _)), Some(shard)) = (job_with_work(node, id, group), shard) else { break };
+        let (Some(job), Some(shard)) = (job_with_work(node, id, group), shard) else { break };
         let slots = progress::slots_of(&node.metadata.current(), group).to_vec();
         if part.slots != slots {
             part = progress::resume(&job, group, &slots);
@@ -159,13 +158,10 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
     blocking(move || drop(grouping)).await;
 }
 
-/// A job and its tenant, if it has work in the group.
-fn job_with_work(node: &Node, id: u64, group: GroupId) -> Option<(JobEntry, u64)> {
+/// A job, if it has work in the group.
+fn job_with_work(node: &Node, id: u64, group: GroupId) -> Option<JobEntry> {
     let metadata = node.metadata.current();
-    let job = metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group))?;
-    let mut entries = metadata.collections.iter();
-    let entry = entries.find(|entry| entry.collection.as_ref().is_some_and(|own| own.uid == job.collection_uid));
-    Some((job.clone(), tenant::id(entry.map_or("", tenant::of))))
+    metadata.jobs.iter().find(|job| job.id == id && progress::has_work(&metadata, job, group)).cloned()
 }
 
 /// The wait after a step that has not failed, and `took` so long.

@@ -36,7 +36,6 @@ impl<E: Into<ApiError>> From<E> for Setback {
                 Obstacle::Busy
             }
             Reason::SlotsMoved | Reason::NotLeader | Reason::SchemaChanged | Reason::JobEnded => Obstacle::Busy,
-            Reason::MessageTooLarge => Obstacle::Lasting,
             reason if reason.code() == Code::InvalidArgument => Obstacle::Lasting,
             _ => Obstacle::Problem,
         };
