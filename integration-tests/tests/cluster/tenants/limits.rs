@@ -59,7 +59,7 @@ const SHARED: &[Shared] = &[
     row("", Call::SearchByWords, 60),
     // The turns of jobs, and the comparer.
     Shared { needs: (Call::PutPicture, COLLECTIONS), ..row("", Call::FindDuplicates, COLLECTIONS) },
-    Shared { needs: (Call::Put(24, 0), 1), ..row("", Call::Learn, 3) },
+    Shared { needs: (Call::Put(48, 0), 1), ..row("", Call::Learn, 3) },
 ];
 
 #[tokio::test(flavor = "multi_thread")]
