@@ -2,7 +2,7 @@
 //! the pictures, so that all replicas store the same values.
 
 use omma_common::deadline::Deadline;
-use omma_common::error::ApiError;
+use omma_common::error::{ApiError, Reason};
 use omma_encoder::Flow;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
@@ -63,14 +63,24 @@ impl ShardApi {
             false => self.propose_put(&shard, &header, &request.request_id, records, is_partial, deadline).await?,
         };
         let mut effects = outcome.effects.into_iter();
-        let results = ids.into_iter().zip(prepared).map(|(id, prepared)| match prepared {
-            Ok(record) => recall::result(&record, effects.next().unwrap_or_default(), &outcome.duplicates),
+        let with_effect = prepared
+            .into_iter()
+            .map(|record| ApiResult::Ok((record?, effects.next().ok_or_else(|| self.too_many_events())?)));
+        let results = ids.into_iter().zip(with_effect).map(|(id, prepared)| match prepared {
+            Ok((record, effect)) => recall::result(&record, effect, &outcome.duplicates),
             Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), duplicates: Vec::new() },
         });
         Ok(PutImagesResponse { results: results.collect(), applied_index })
     }
 
-    /// Proposes `records` with their matches. Returns the outcome and the log index.
+    fn too_many_events(&self) -> ApiError {
+        let most = self.node.config.flags.tenants.max_put_events;
+        let text =
+            format!("one put may cause {most} events in a shard group (--max-put-events): send this image again");
+        ApiError::new(Reason::Overloaded, text).with_limit("max-put-events", most)
+    }
+
+    /// Proposes the first `records`, as far as their events fit, with their matches. Returns their outcome and the log index.
     async fn propose_put(
         &self,
         shard: &LocalReplica,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
-use omma_common::error::{ApiError, Reason};
+use omma_common::error::ApiError;
 use omma_common::plan::fusion;
 use omma_common::schema::image::timestamp;
 use omma_common::schema::succession::{Predecessor, successor};
@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use super::propose::now_micros;
 use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
+use crate::group::state_machine::StateError;
 use crate::images::{Expiry, ImageState, best_part};
 use crate::metadata::subscriptions::{last_id, of_collection};
 
@@ -52,18 +53,18 @@ impl Watchlist {
     }
 
     /// Gives the records of a put their matches. What counts is the image that each one will make, with all that it inherits.
-    /// Blocks. Fails if there are more than `max_events`.
+    /// Blocks. Leaves out the last records if they would bring the events above `max_events`.
     pub(crate) fn compare(
         &self,
         state: &ImageState,
         header: &GroupRequestHeader,
         put: &mut PutRecords,
         max_events: usize,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), StateError> {
         let (snapshot, schema) = (state.snapshot_of(header.collection_uid)?, stored::of(header));
         let expiry = Expiry { attribute: put.expiry_attribute.clone(), until: timestamp(put.put_micros) };
         let mut events = 0;
-        for record in &mut put.records {
+        for (position, record) in put.records.iter_mut().enumerate() {
             let old = snapshot.document(&record.id, schema.fields.keys().copied())?;
             let version = |field| old.as_ref().and_then(|old| old.versions.get(field)).copied().unwrap_or(0);
             let inherited = schema.fields.keys().filter(|field| !record.values.contains_key(field));
@@ -74,12 +75,9 @@ impl Watchlist {
             record.matches = next.map(|next| self.matches(header.into(), &schema, &next.values)).unwrap_or_default();
             events += record.matches.len();
             if events > max_events {
-                let text = format!(
-                    "these images would cause over {max_events} events in one shard group (--max-put-events): put at most {} \
-                     at once, or narrow the subscriptions",
-                    max_events / self.entries.len()
-                );
-                return Err(ApiError::new(Reason::QuotaExceeded, text).with_limit("max-put-events", max_events));
+                put.is_partial = true;
+                put.records.truncate(position);
+                break;
             }
         }
         Ok(())

@@ -143,7 +143,7 @@ impl Tenant {
 }
 
 /// An image of one of four classes, whose names have about so many bytes.
-fn labelled(n: usize, bytes: usize) -> NewImage {
+pub(super) fn labelled(n: usize, bytes: usize) -> NewImage {
     let attributes = [("label".to_owned(), string(format!("{}{}", n % 4, "x".repeat(bytes))))].into();
     NewImage { attributes, ..vector_image(&format!("i{n}"), embedding(n)) }
 }

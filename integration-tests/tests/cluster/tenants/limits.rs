@@ -5,11 +5,14 @@ use std::cell::{Cell, RefCell};
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::join_all;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_proto::v1::{DeleteAliasRequest, DeleteCollectionRequest, ListAliasesRequest, ListCollectionsRequest};
+use omma_proto::v1::{
+    DeleteAliasRequest, DeleteCollectionRequest, ListAliasesRequest, ListCollectionsRequest, ListEventsRequest,
+    PutEffect,
+};
 use tokio::sync::Notify;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::calls::{COLLECTIONS, Call};
+use super::calls::{COLLECTIONS, Call, labelled};
 use super::{PATIENCE, Tenant};
 
 /// A limit or a semaphore.
@@ -80,9 +83,15 @@ async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
     // Events count before they are made.
     begin_anew(&cluster, &tenants, (Call::Subscribe(1), 30)).await?;
     let refusal = tenants[0].call(Call::Put(101, 0), 0).await.err().context("1,010 events were accepted")?;
-    ensure!(format!("{refusal:#}").contains("(--max-put-events): put at most 100"), "{refusal:#}");
-    ensure!(cluster.client()?.count(&tenants[0].collection(0)).await? == 0);
-    tenants[0].call(Call::Put(100, 0), 0).await.map(drop)
+    ensure!(format!("{refusal:#}").contains("(--max-put-events)"), "{refusal:#}");
+    ensure!(cluster.client()?.count(&tenants[0].collection(0)).await? == 100);
+    // Each retry of one request stores more, and no image has its events twice.
+    let (client, collection) = (tenants[1].client(0), tenants[1].collection(0));
+    let results = client.store(&collection, (0..250).map(|n| labelled(n, 0)).collect(), PATIENCE).await?.results;
+    ensure!(results.iter().all(|result| result.effect() == PutEffect::Created), "{results:?}");
+    let list = ListEventsRequest { collection, subscription: "s0".into(), page_size: 1000, ..Default::default() };
+    ensure!(client.subscriptions().list_events(list).await?.into_inner().events.len() == 250);
+    Ok(())
 }
 
 /// The first tenant goes on calling until the second one has its answer.
