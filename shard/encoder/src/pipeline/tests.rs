@@ -201,17 +201,22 @@ async fn bad_pictures_and_bad_models_cause_one_error() {
 
 #[tokio::test]
 async fn stopping_answers_all_callers() {
-    let worker = Mean { pause: Duration::from_secs(2), ..Mean::default() };
-    let pipeline = pipeline(EncoderConfig { max_batch: 1, ..config() }, vec![Box::new(worker)]);
+    let (release, held) = mpsc::channel();
+    let pipeline =
+        pipeline(EncoderConfig { max_batch: 1, decode_threads: 1, ..config() }, vec![Box::new(Blocked(held))]);
     let calls: Vec<_> = (0..3)
         .map(|_| {
             let pipeline = Arc::clone(&pipeline);
             tokio::spawn(async move { pipeline.encode(picture(1), Flow::COMMON, soon()).await })
         })
         .collect();
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    // The second picture is only decoded once the model has taken the first.
+    while pipeline.occupancy().0 < 3 || pipeline.undecoded() > 1 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
     pipeline.shared.to_decode.close();
     pipeline.model.queue.waiting.close();
+    drop(release);
     let mut stopped = 0;
     for call in calls {
         stopped += usize::from(reason(&call.await.unwrap()) == Some(Reason::ShuttingDown));
