@@ -196,7 +196,8 @@ impl Pipeline {
         let queue = &self.shared.to_decode;
         queue.forget(|waiting| waiting.ticket.answer.is_closed());
         let wait = || models.iter().map(|model| model.wait_estimate.wait(flow, queue.ahead(lane, deadline))).sum();
-        let latest_start = flow.urgent.then(|| LatestStart::admit(deadline, wait())).transpose()?;
+        let work = || models.iter().map(|model| model.wait_estimate.work(flow)).sum();
+        let latest_start = flow.urgent.then(|| LatestStart::admit(deadline, wait(), work())).transpose()?;
         let (_place, _bytes) = (self.pictures.take(flow, 1)?, self.waiting_bytes.take(flow, picture.len())?);
         let (answer, answered) = oneshot::channel();
         let ticket = Ticket { lane, models, answer, deadline, order, trace: TracePoint::here(), _place };

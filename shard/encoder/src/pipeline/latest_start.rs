@@ -11,13 +11,15 @@ use omma_common::error::{ApiError, Reason};
 pub(crate) struct LatestStart(Deadline);
 
 impl LatestStart {
-    /// Refuses a query at once if its estimated `wait` is too long. The estimate may be a fifth too low.
-    pub(crate) fn admit(deadline: Deadline, wait: Duration) -> Result<Self, ApiError> {
+    /// Refuses a query at once if its estimated `wait` is too long. The estimate may be a fifth too low. `work` is the usual
+    /// time of its own encoding. That never refuses a query that need not wait, so that an outdated estimate is corrected.
+    pub(crate) fn admit(deadline: Deadline, wait: Duration, work: Duration) -> Result<Self, ApiError> {
         let left = deadline.left();
-        if wait > left * 3 / 4 {
+        let longest_wait = (left * 9 / 10).saturating_sub(work * 2).max(left / 2);
+        if wait > longest_wait * 5 / 6 {
             return Err(refused(&format!("would wait {wait:.1?} for the encoder, and has {left:.1?}")));
         }
-        Ok(Self(Deadline::after(left * 9 / 10)))
+        Ok(Self(Deadline::after(longest_wait)))
     }
 
     /// Refuses a query whose turn has come too late.

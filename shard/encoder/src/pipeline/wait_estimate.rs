@@ -37,6 +37,11 @@ impl WaitEstimate {
         update(&self.inference, flow, took);
     }
 
+    /// Estimated time of one picture, once its turn has come.
+    pub(crate) fn work(&self, flow: Flow) -> Duration {
+        [&self.decoding, &self.inference].iter().filter_map(|times| times.get(&flow)).sum()
+    }
+
     /// Estimated wait of a picture with `ahead` others of its flow before it.
     pub(crate) fn wait(&self, flow: Flow, ahead: usize) -> Duration {
         let [decode, infer] = [&self.decoding, &self.inference].map(|times| times.get(&flow).unwrap_or_default());

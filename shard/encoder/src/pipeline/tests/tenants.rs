@@ -46,8 +46,8 @@ async fn a_query_is_only_refused_if_it_cannot_meet_its_deadline() {
     let (pipeline, turn) = stalled(config());
     (0..99).for_each(|_| pipeline.model.queue.wait_estimate.inferred(FLOOD, Duration::from_secs(20)));
     let encode = |flow, seconds| pipeline.encode(picture(1), flow, Deadline::after(Duration::from_secs(seconds)));
-    let mut calls: Vec<_> = (0..4).map(|_| waiting(encode(FLOOD, 100))).collect();
-    let refused = encode(FLOOD, 100).await.unwrap_err();
+    let mut calls: Vec<_> = (0..4).map(|_| waiting(encode(FLOOD, 130))).collect();
+    let refused = encode(FLOOD, 130).await.unwrap_err();
     assert!(refused.reason == Reason::Overloaded && refused.message.contains("would wait 80.0s"), "{refused}");
     // One has time to wait, one goes first, and writes always wait.
     calls.extend([encode(FLOOD, 200), encode(FLOOD, 50), encode(Flow { urgent: false, ..FLOOD }, 100)].map(waiting));

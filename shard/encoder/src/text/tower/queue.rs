@@ -74,7 +74,8 @@ impl TextQueue {
         }
         self.waiting.forget(|call| call.answer.is_closed());
         let (flow, (answer, answered)) = (Flow { client: tenant, urgent: true }, oneshot::channel());
-        let (latest_start, _place) = (LatestStart::admit(deadline, Duration::ZERO)?, self.places.take(flow, 1)?);
+        let (latest_start, _place) =
+            (LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?, self.places.take(flow, 1)?);
         self.waiting.push(flow.into(), deadline, Call { text, latest_start, answer, _place });
         let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
         answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
