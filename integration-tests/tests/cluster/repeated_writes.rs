@@ -171,7 +171,8 @@ impl Api {
 
     /// Waits for the job that a request has started, which could still change what comes next.
     async fn finish_job(&self, request: &str, answer: &Value) -> Result<()> {
-        if let Some(job_id) = answer["job"]["job_id"].as_u64().filter(|_| !request.contains("JOB")) {
+        let job = if request == FIND { answer } else { &answer["job"] };
+        if let Some(job_id) = job["job_id"].as_u64() {
             self.cluster.client()?.wait_for_job(job_id, PATIENCE).await?;
         }
         Ok(())
