@@ -134,6 +134,14 @@ class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     JOB_STATE_WAITING: _ClassVar[JobState]
     JOB_STATE_DONE: _ClassVar[JobState]
     JOB_STATE_CANCELLED: _ClassVar[JobState]
+    JOB_STATE_FAILED: _ClassVar[JobState]
+
+class SkipReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    SKIP_REASON_UNSPECIFIED: _ClassVar[SkipReason]
+    SKIP_REASON_NO_THUMBNAIL: _ClassVar[SkipReason]
+    SKIP_REASON_NO_EMBEDDING: _ClassVar[SkipReason]
+    SKIP_REASON_UNUSABLE: _ClassVar[SkipReason]
 
 class KeepReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -229,6 +237,11 @@ JOB_STATE_PAUSED: JobState
 JOB_STATE_WAITING: JobState
 JOB_STATE_DONE: JobState
 JOB_STATE_CANCELLED: JobState
+JOB_STATE_FAILED: JobState
+SKIP_REASON_UNSPECIFIED: SkipReason
+SKIP_REASON_NO_THUMBNAIL: SkipReason
+SKIP_REASON_NO_EMBEDDING: SkipReason
+SKIP_REASON_UNUSABLE: SkipReason
 KEEP_REASON_UNSPECIFIED: KeepReason
 KEEP_REASON_DECIDED: KeepReason
 KEEP_REASON_NOT_CROPPED: KeepReason
@@ -555,7 +568,7 @@ class Relation(_message.Message):
     def __init__(self, kind: _Optional[_Union[DuplicateKind, str]] = ..., is_whole: bool = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., transform: _Optional[_Iterable[float]] = ..., differences: _Optional[_Iterable[_Union[Difference, str]]] = ..., is_edited: bool = ..., other_is_edited: bool = ...) -> None: ...
 
 class Collection(_message.Message):
-    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field")
+    __slots__ = ("name", "uid", "vector_space", "create_time", "image_count", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "digest", "thumbnail_bytes", "fields", "default_field", "keep_gps", "memory_bytes", "embedding_field", "tenant")
     NAME_FIELD_NUMBER: _ClassVar[int]
     UID_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
@@ -572,6 +585,7 @@ class Collection(_message.Message):
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
     MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
     EMBEDDING_FIELD_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
     name: str
     uid: int
     vector_space: VectorSpace
@@ -588,10 +602,11 @@ class Collection(_message.Message):
     keep_gps: bool
     memory_bytes: int
     embedding_field: str
-    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ...) -> None: ...
+    tenant: str
+    def __init__(self, name: _Optional[str] = ..., uid: _Optional[int] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., image_count: _Optional[int] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., digest: _Optional[bytes] = ..., thumbnail_bytes: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., memory_bytes: _Optional[int] = ..., embedding_field: _Optional[str] = ..., tenant: _Optional[str] = ...) -> None: ...
 
 class CreateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "fields", "keep_gps")
+    __slots__ = ("collection", "vector_space", "request_id", "quantization", "without_thumbnails", "picture_url", "expiry_attribute", "fields", "keep_gps", "tenant")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     VECTOR_SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
@@ -601,6 +616,7 @@ class CreateCollectionRequest(_message.Message):
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
     collection: str
     vector_space: VectorSpace
     request_id: str
@@ -610,7 +626,8 @@ class CreateCollectionRequest(_message.Message):
     expiry_attribute: str
     fields: _containers.RepeatedCompositeFieldContainer[Field]
     keep_gps: bool
-    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ...) -> None: ...
+    tenant: str
+    def __init__(self, collection: _Optional[str] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., request_id: _Optional[str] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., without_thumbnails: bool = ..., picture_url: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ...) -> None: ...
 
 class CreateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -659,20 +676,22 @@ class DeleteCollectionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class UpdateCollectionRequest(_message.Message):
-    __slots__ = ("collection", "expiry_attribute", "picture_url", "request_id", "default_field", "keep_gps")
+    __slots__ = ("collection", "expiry_attribute", "picture_url", "request_id", "default_field", "keep_gps", "tenant")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_ATTRIBUTE_FIELD_NUMBER: _ClassVar[int]
     PICTURE_URL_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     DEFAULT_FIELD_FIELD_NUMBER: _ClassVar[int]
     KEEP_GPS_FIELD_NUMBER: _ClassVar[int]
+    TENANT_FIELD_NUMBER: _ClassVar[int]
     collection: str
     expiry_attribute: str
     picture_url: str
     request_id: str
     default_field: str
     keep_gps: bool
-    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ...) -> None: ...
+    tenant: str
+    def __init__(self, collection: _Optional[str] = ..., expiry_attribute: _Optional[str] = ..., picture_url: _Optional[str] = ..., request_id: _Optional[str] = ..., default_field: _Optional[str] = ..., keep_gps: bool = ..., tenant: _Optional[str] = ...) -> None: ...
 
 class UpdateCollectionResponse(_message.Message):
     __slots__ = ("collection",)
@@ -1732,6 +1751,32 @@ class GetJobResponse(_message.Message):
     JOB_FIELD_NUMBER: _ClassVar[int]
     job: Job
     def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ...) -> None: ...
+
+class ListSkippedImagesRequest(_message.Message):
+    __slots__ = ("job_id", "page_size", "page_token")
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    job_id: int
+    page_size: int
+    page_token: str
+    def __init__(self, job_id: _Optional[int] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+
+class ListSkippedImagesResponse(_message.Message):
+    __slots__ = ("images", "next_page_token")
+    IMAGES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    images: _containers.RepeatedCompositeFieldContainer[SkippedImage]
+    next_page_token: str
+    def __init__(self, images: _Optional[_Iterable[_Union[SkippedImage, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+
+class SkippedImage(_message.Message):
+    __slots__ = ("id", "reason")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    reason: SkipReason
+    def __init__(self, id: _Optional[str] = ..., reason: _Optional[_Union[SkipReason, str]] = ...) -> None: ...
 
 class PauseJobRequest(_message.Message):
     __slots__ = ("job_id", "request_id")

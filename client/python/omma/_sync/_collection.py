@@ -69,14 +69,20 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         picture_url: str | None = None,
         default_field: str | None = None,
         keep_gps: bool = False,
+        tenant: str | None = None,
     ) -> CollectionInfo:
         """Changes settings of the collection: see `Client.collection`. None leaves a setting as it is, and an empty text
         removes it. `default_field` is the one that searches use unless they name others. `keep_gps` cannot be undone.
         """
         request = pb.UpdateCollectionRequest(
-            collection=self.name, expiry_attribute=expiry_attribute, picture_url=picture_url, default_field=default_field
+            collection=self.name,
+            expiry_attribute=expiry_attribute,
+            picture_url=picture_url,
+            default_field=default_field,
+            keep_gps=keep_gps,
+            tenant=tenant,
+            request_id=new_request_id(),
         )
-        request.request_id, request.keep_gps = new_request_id(), keep_gps
         response = self._connection.call("CollectionService/UpdateCollection", request, pb.UpdateCollectionResponse)
         return CollectionInfo._from_proto(response.collection)
 

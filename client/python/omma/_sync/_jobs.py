@@ -5,12 +5,13 @@ from __future__ import annotations
 
 import builtins
 import time
+from collections.abc import Iterator
 
 from omma._progress import ProgressLine
 from omma._proto import api_pb2 as pb
 from omma._settings import Backoff, new_request_id
 from omma._sync._connection import Connection
-from omma.errors import DeadlineError, invalid_argument
+from omma.errors import DeadlineError, PreconditionError, invalid_argument
 from omma.results import Job
 
 # Most seconds that a waiting job gets to notice new pictures.
@@ -19,7 +20,7 @@ _WAKE_TIME = 10
 
 class Jobs:
     """The jobs of a cluster: `Client.jobs`. `add_model`, `delete(filter=…)` and `duplicates.find` start them. A job runs at
-    a lower priority than requests, and goes on after any failure, whether or not a program waits for it.
+    a lower priority than requests, and goes on after a node has failed, whether or not a program waits for it.
 
     The methods take a `Job` or its id. They raise NotFoundError if the job does not exist, or ended long ago.
     """
@@ -39,9 +40,21 @@ class Jobs:
         self._connection.session.record(response.job.session_token)
         return Job._from_proto(response.job)
 
+    def skipped(self, job: Job | int) -> Iterator[tuple[str, str]]:
+        """Yields the ids of the images that a job has skipped, each with `no_thumbnail`, `no_embedding` or `unusable`."""
+        reasons = {number: name.removeprefix("SKIP_REASON_").lower() for name, number in pb.SkipReason.items()}
+        request = pb.ListSkippedImagesRequest(job_id=_id(job), page_size=1000)
+        while True:
+            page = self._connection.call("JobService/ListSkippedImages", request, pb.ListSkippedImagesResponse)
+            for image in page.images:
+                yield image.id, reasons.get(image.reason, "unspecified")
+            if not page.next_page_token:
+                return
+            request.page_token = page.next_page_token
+
     def wait(self, job: Job | int, *, timeout: float | None = None, progress: bool | None = None) -> Job:
         """Waits until a job is done, cancelled, or has done all that it can for now. Returns it: see `Job.state`. A paused
-        job is waited for, too.
+        job is waited for, too. Raises PreconditionError if the job fails.
 
         - `timeout`: seconds after which DeadlineError is raised. The job goes on.
         - `progress`: whether to show progress. Default: at a terminal and in notebooks.
@@ -59,6 +72,9 @@ class Jobs:
                     raise DeadlineError(f"after {timeout:g} s, {now}", code="DEADLINE_EXCEEDED", advice=advice)
                 line.show(repr(now))
                 self._connection.pause(backoff.next_delay())
+            if now.state == "failed":
+                advice = f"remove the cause, then start it again with db.jobs.resume({now.id})"
+                raise PreconditionError(repr(now), code="FAILED_PRECONDITION", reason="JOB_FAILED", advice=advice)
             return now
         finally:
             line.clear()
@@ -80,7 +96,7 @@ class Jobs:
         return Job._from_proto((self._connection.call("JobService/PauseJob", request, pb.PauseJobResponse)).job)
 
     def resume(self, job: Job | int) -> Job:
-        """Resumes a job where it was paused. Raises PreconditionError if it has ended."""
+        """Resumes a job where it was paused, or where it has failed. Raises PreconditionError if it has ended."""
         request = pb.ResumeJobRequest(job_id=_id(job), request_id=new_request_id())
         return Job._from_proto((self._connection.call("JobService/ResumeJob", request, pb.ResumeJobResponse)).job)
 
