@@ -147,7 +147,7 @@ pub struct TenantArgs {
     pub max_tenant_disk_mib: Option<u64>,
     /// Most events that one put may cause in one shard group. Other writes of the group wait while they are stored.
     /// Its further images must be sent again.
-    #[arg(long, default_value_t = 10_000, value_name = "EVENTS",
+    #[arg(long, default_value_t = 4_096, value_name = "EVENTS",
           value_parser = clap::value_parser!(u32).range(MAX_SUBSCRIPTIONS as i64..))]
     pub max_put_events: u32,
 }

@@ -11,13 +11,15 @@ pub(crate) const BUDGET: u32 = 8192;
 const OF_COMMAND: usize = 32;
 /// Its keys, and its rows in the indexes.
 const OF_IMAGE: usize = 8;
+/// Its key and its digest.
+const OF_EVENT: usize = 2;
 
 /// The cost of a command that has so many `bytes`.
 pub(crate) fn of(command: Option<&Command>, bytes: usize) -> usize {
     let keys = match command {
-        Some(Command::Put(put)) => put.records.iter().map(|record| OF_IMAGE + record.matches.len()).sum(),
+        Some(Command::Put(put)) => put.records.iter().map(|record| OF_IMAGE + OF_EVENT * record.matches.len()).sum(),
         Some(Command::Delete(delete)) => OF_IMAGE * delete.ids.len(),
-        Some(Command::ForgetEvents(forget)) => forget.expired.len() + forget.orphaned.len(),
+        Some(Command::ForgetEvents(forget)) => OF_EVENT * (forget.expired.len() + forget.orphaned.len()),
         _ => 0,
     };
     OF_COMMAND + keys + bytes / 1024
