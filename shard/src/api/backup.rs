@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{
     PutMode, PutRecord, ReadGroupBackupRequest, ReadGroupBackupResponse,
 };
 
-use super::shard_api::{ApiResult, ShardApi};
+use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
 use crate::images::command::RECORDS_PER_COMMAND;
 use crate::node::blocking;
@@ -40,11 +40,15 @@ impl ShardApi {
         &self,
         request: ReadGroupBackupRequest,
         deadline: Deadline,
-    ) -> ApiResult<ReadGroupBackupResponse> {
+    ) -> BudgetedResult<ReadGroupBackupResponse> {
         let client = self.owner(request.header.as_ref());
         let read = self.begin_read(request.header, None, client, deadline).await?;
         let (backup, uid, after) = (request.backup_id, read.header.collection_uid, request.after_doc);
-        blocking(move || read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))).await
+        blocking(move || {
+            let page = read.state.read_group_backup(backup, uid, after, PAGE_BYTES).map_err(|e| read.error(e))?;
+            read.answer(client, page)
+        })
+        .await
     }
 
     pub(super) async fn import_records(

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::Filter;
 
 use super::read::{GroupRead, ResponseBudget};
-use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
+use super::shard_api::{BudgetedResult, ShardApi};
 use crate::api::read::barrier;
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ListOptions};
@@ -39,7 +39,7 @@ impl ShardApi {
         &self,
         mut request: CountGroupRequest,
         deadline: Deadline,
-    ) -> ApiResult<CountGroupResponse> {
+    ) -> BudgetedResult<CountGroupResponse> {
         let barrier = barrier(request.consistency, request.min_applied_index);
         let read = self.begin_read(request.header.take(), Some(barrier), request.client, deadline).await?;
         blocking(move || read.count(request)).await
@@ -86,15 +86,12 @@ impl GroupRead {
             }
             None => self.state.list(self.header.collection_uid, &options),
         };
-        let page = page.map_err(|e| self.error(e))?;
-        let mut budget = ResponseBudget::new(&self.node, request.client);
-        page.images.iter().try_for_each(|image| budget.take(image))?;
-        Ok(budget.attach_to(page))
+        self.answer(request.client, page.map_err(|e| self.error(e))?)
     }
 
-    fn count(&self, request: CountGroupRequest) -> ApiResult<CountGroupResponse> {
+    fn count(&self, request: CountGroupRequest) -> BudgetedResult<CountGroupResponse> {
         let (filter, slots) = (self.without_expired(request.filter), slot_set(&request.slots));
         let counts = self.state.count(self.header.collection_uid, filter.as_ref(), &request.attributes, Some(&slots));
-        counts.map_err(|e| self.error(e))
+        self.answer(request.client, counts.map_err(|e| self.error(e))?)
     }
 }

@@ -13,7 +13,7 @@ use prost::Message;
 use tracing::Instrument;
 
 use super::errors;
-use super::shard_api::{ApiResult, ShardApi};
+use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
@@ -76,6 +76,12 @@ impl GroupRead {
         if self.deadline.passed() { Err(late()) } else { Ok(()) }
     }
 
+    /// Charges `client` with an answer until it is sent. One without a bound of its own needs a [`ResponseBudget`] while it grows.
+    pub(super) fn answer<T: Message>(&self, client: u64, answer: T) -> BudgetedResult<T> {
+        let mut budget = ResponseBudget::new(&self.node, client);
+        budget.take(&answer).map(|()| budget.attach_to(answer))
+    }
+
     /// The error of a failed read. If this replica is damaged, another one may answer, and this one is rebuilt from it.
     pub(super) fn error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(error, StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }));
@@ -106,7 +112,10 @@ impl ResponseBudget {
         self.left = self.left.checked_sub(bytes).ok_or_else(errors::answer_too_large)?;
         if !self.memory.grow(bytes) {
             REFUSED.with(&["answers"]).inc();
-            return Err(ApiError::new(Reason::Overloaded, "the memory for answers is in use: try again later"));
+            return Err(ApiError::new(
+                Reason::Overloaded,
+                "the memory for answers is in use (--memory-limit-mib): try again later",
+            ));
         }
         Ok(())
     }

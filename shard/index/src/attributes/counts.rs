@@ -47,36 +47,46 @@ impl AttributeIndex {
     /// The selection must be current.
     pub fn counts(&self, attribute: &str, selection: &Selection, most: usize) -> (Vec<(CountedValue, u64)>, bool) {
         let Some(column) = self.columns.get(attribute) else { return (Vec::new(), false) };
-        let mut counts = column_counts(column, selection, &self.keys);
-        let truncated = counts.len() > most;
-        if truncated {
-            counts.select_nth_unstable_by_key(most, |(value, count)| (Reverse(*count), value.tie_break()));
-            counts.truncate(most);
+        let keep_best = |counts: &mut Vec<(CountedValue, u64)>| {
+            if counts.len() > most {
+                counts.select_nth_unstable_by_key(most, |(value, count)| (Reverse(*count), value.tie_break()));
+                counts.truncate(most);
+            }
+        };
+        let (mut counts, mut values) = (Vec::new(), 0);
+        for counted in column_counts(column, selection, &self.keys) {
+            counts.push(counted);
+            values += 1;
+            if counts.len() / 8 > most {
+                keep_best(&mut counts);
+            }
         }
+        keep_best(&mut counts);
         counts.sort_by_key(|(_, count)| Reverse(*count));
-        (counts, truncated)
+        (counts, values > most)
     }
 }
 
-fn column_counts(column: &Column, selection: &Selection, keys: &super::keys::Keys) -> Vec<(CountedValue, u64)> {
+fn column_counts(
+    column: &Column,
+    selection: &Selection,
+    keys: &super::keys::Keys,
+) -> impl Iterator<Item = (CountedValue, u64)> {
     let rows = &selection.rows;
-    let known = |kind| CountedValue::Known(AttributeValue { kind: Some(kind) });
-    let mut counts = Vec::new();
-    for (value, posting) in [(false, &column.falses), (true, &column.trues)] {
-        counts.push((known(Kind::BoolValue(value)), (posting.to_rows() & rows).len()));
-    }
-    for (text, posting) in &column.strings {
+    let strings = column.strings.iter().filter_map(|(text, posting)| {
         let (count, first) = posting.among(rows);
-        counts.extend(first.map(|row| (CountedValue::StringOf(keys.key(row), *text), count)));
-    }
+        first.map(|row| (CountedValue::StringOf(keys.key(row), *text), count))
+    });
     let count = |row: u32| rows.contains(row);
-    counts.extend(scalars(&column.integers, count, |n| n).into_iter().map(|(n, c)| (known(Kind::IntegerValue(n)), c)));
-    let floats = scalars(&column.floats, count, |x| (x.0 + 0.0).to_bits());
-    counts.extend(floats.into_iter().map(|(bits, c)| (known(Kind::FloatValue(f64::from_bits(bits))), c)));
+    let booleans = [(false, &column.falses), (true, &column.trues)]
+        .map(|(value, posting)| (Kind::BoolValue(value), posting.among(rows).0));
+    let integers = scalars(&column.integers, count, |n| n).into_iter().map(|(n, c)| (Kind::IntegerValue(n), c));
+    let floats = scalars(&column.floats, count, |x| (x.0 + 0.0).to_bits()).into_iter();
+    let floats = floats.map(|(bits, c)| (Kind::FloatValue(f64::from_bits(bits)), c));
     let times = scalars(&column.times, count, |t| t).into_iter();
-    counts.extend(times.map(|((seconds, nanos), c)| (known(Kind::TimestampValue(Timestamp { seconds, nanos })), c)));
-    counts.retain(|(_, count)| *count > 0);
-    counts
+    let times = times.map(|((seconds, nanos), c)| (Kind::TimestampValue(Timestamp { seconds, nanos }), c));
+    let known = booleans.into_iter().filter(|(_, count)| *count > 0).chain(integers).chain(floats).chain(times);
+    known.map(|(kind, count)| (CountedValue::Known(AttributeValue { kind: Some(kind) }), count)).chain(strings)
 }
 
 fn scalars<T: Ord + Copy, K: Hash + Eq>(

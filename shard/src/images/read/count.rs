@@ -2,10 +2,11 @@
 
 use omma_common::schema::stored;
 use omma_common::slot::{SlotSet, slot_of};
-use omma_index::attributes::CountedValue;
+use omma_index::attributes::{AttributeIndex, CountedValue};
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, ValueCount};
+use prost::Message;
 
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
@@ -14,6 +15,8 @@ use crate::images::state::ImageState;
 
 /// Most values that are counted per attribute.
 const MAX_VALUES: usize = 1000;
+/// Once its values have this many bytes, the rarer ones are left out.
+const MAX_VALUE_BYTES: usize = 512 << 10;
 /// Most images that one command deletes.
 pub const MAX_DELETES: usize = 1000;
 
@@ -36,8 +39,15 @@ impl ImageState {
         })?;
         let mut counts = CountGroupResponse { image_count, attributes: Vec::new() };
         for (name, (found, truncated)) in attributes.iter().zip(counted) {
-            let count = |(value, image_count)| Ok(ValueCount { value: snapshot.value_of(name, value)?, image_count });
-            let values = found.into_iter().map(count).collect::<Result<_, StateError>>()?;
+            let (mut values, mut bytes, mut found) = (Vec::new(), 0, found.into_iter());
+            while bytes < MAX_VALUE_BYTES
+                && let Some((value, image_count)) = found.next()
+            {
+                let count = ValueCount { value: snapshot.value_of(name, value)?, image_count };
+                bytes += count.encoded_len();
+                values.push(count);
+            }
+            let truncated = truncated || found.len() > 0;
             counts.attributes.push(AttributeCounts { attribute: name.clone(), values, truncated });
         }
         Ok(counts)
@@ -65,13 +75,17 @@ impl ImageState {
 
     /// Whether a collection has expired images that are not deleted yet. Fast.
     pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
-        let collection = self.data().collections.live(uid);
-        collection.is_some_and(|c| c.attributes.read().has_time_until(&expiry.attribute, &expiry.until))
+        self.ask_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))
     }
 
     /// Whether some image of a collection has an attribute. Fast.
     pub fn has_attribute(&self, uid: u64, attribute: &str) -> bool {
-        self.data().collections.live(uid).is_some_and(|collection| collection.attributes.read().has_any(attribute))
+        self.ask_index(uid, |index| index.has_any(attribute))
+    }
+
+    fn ask_index(&self, uid: u64, question: impl FnOnce(&AttributeIndex) -> bool) -> bool {
+        let data = self.data();
+        data.collections.live(uid).is_some_and(|indexes| question(&indexes.attributes_as_of(data.applied())))
     }
 }
 

@@ -58,3 +58,13 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     drop(snapshot);
     until("the old embeddings are removed", || state.stats().tombstones == 4);
 }
+
+#[test]
+fn a_count_of_long_values_is_cut_and_says_so() {
+    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let long = |n: usize| [("text".to_owned(), omma_proto::attributes::string(format!("{n:60000}")))].into();
+    let (state, records) = (open(&dir), (0..20).map(|n| with_attributes(image(&n.to_string(), &unit(rng)), long(n))));
+    apply(&state, 1, put_in(schema(SUPPLIED, &[SUPPLIED]), records.collect()));
+    let counted = state.count(UID, None, &["text".to_owned()], None).unwrap().attributes.remove(0);
+    assert_eq!((counted.values.len(), counted.truncated), (9, true));
+}
