@@ -169,6 +169,14 @@ impl ImageState {
         vectors.iter().map(|vector| vector.index.backlog()).max().unwrap_or(0)
     }
 
+    /// Whether changes of a collection wait in memory for a slow read of it.
+    pub(crate) fn has_deferred(&self, uid: u64) -> bool {
+        let data = self.data();
+        data.collections
+            .live(uid)
+            .is_some_and(|indexes| indexes.is_behind(data.applied()) && indexes.attributes.is_locked())
+    }
+
     /// A collection's schema and counts; `None` if this group's log has never named it.
     pub fn collection(&self, uid: u64) -> Option<Arc<StoredCollection>> {
         self.data().collections.stored(uid)

@@ -1,7 +1,7 @@
 //! Proposes commands on images.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -15,6 +15,9 @@ use super::LocalReplica;
 use crate::accounts::write_cost;
 use crate::group::state_machine::StateError;
 use crate::images::command;
+
+/// How often a write looks whether a slow read has ended.
+const DEFERRED_POLL: Duration = Duration::from_millis(10);
 
 /// The time by this machine's clock, in microseconds since 1970. Only leaders use it: applying a command must not depend on
 /// a clock.
@@ -88,6 +91,14 @@ impl LocalReplica {
         drop(command);
         let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);
         let turn = deadline.run("waiting for the tenant's earlier writes", turn).await?;
+        if self.state.has_deferred(uid) {
+            let caught_up = async {
+                while self.state.has_deferred(uid) {
+                    tokio::time::sleep(DEFERRED_POLL).await;
+                }
+            };
+            deadline.run("waiting for a slow read of the collection", caught_up).await?;
+        }
         // Those writes may have filled the account since this one was admitted.
         if stores {
             self.check_account(uid)?;

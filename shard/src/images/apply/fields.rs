@@ -15,7 +15,7 @@ use super::put::is_malformed;
 use super::writer::Writer;
 use crate::broken;
 use crate::group::state_machine::StateError;
-use crate::images::replica::published::IndexChange;
+use crate::images::indexes::changes::IndexChange;
 use crate::images::schema_of;
 use crate::images::store::digest;
 use crate::images::store::keys::{self, Version};

@@ -18,8 +18,9 @@ use bytes::Bytes;
 use omma_proto::internal::v1::{ChangedDocuments, DigestMark};
 
 use self::changes::PendingChanges;
+use super::indexes::changes::IndexChange;
 use super::replica::data::ReplicaData;
-use super::replica::published::{IndexChange, NextMoment};
+use super::replica::published::NextMoment;
 use super::store::{digest, keys};
 use super::{DocId, digest_history};
 use crate::format::{message_with_checksum, with_checksum};

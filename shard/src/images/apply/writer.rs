@@ -11,7 +11,7 @@ use prost::Message;
 
 use crate::format::with_checksum;
 use crate::group::state_machine::StateError;
-use crate::images::replica::published::IndexChange;
+use crate::images::indexes::changes::IndexChange;
 use crate::images::store::documents::Images;
 use crate::images::store::keys::{self, Version};
 use crate::images::store::slots::Slots;

@@ -1,6 +1,6 @@
 //! The indexes of one collection.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -10,6 +10,7 @@ use omma_index::{IndexConfig, IndexError, IndexStats, LiveIndex};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use parking_lot::{Mutex, RwLock};
 
+use super::changes::IndexChange;
 use super::checkpoint::{Checkpoint, CheckpointExtent};
 use super::checkpoint_store;
 use super::config::ImagesConfig;
@@ -21,7 +22,10 @@ pub(crate) struct Indexes {
     pub(in crate::images) uid: u64,
     /// A field gets its index with its first embedding.
     pub(in crate::images) vectors: RwLock<BTreeMap<FieldId, Arc<VectorIndex>>>,
+    /// It lacks the `deferred` changes: see [`Indexes::attributes_as_of`].
     pub(in crate::images) attributes: RwLock<AttributeIndex>,
+    /// Each with the last log index of its batch, the oldest first.
+    pub(in crate::images) deferred: Mutex<VecDeque<(u64, Vec<IndexChange>)>>,
     /// What the newest checkpoint covers.
     pub(in crate::images) covered: Mutex<CheckpointExtent>,
     /// Approximate number of documents under [`keys::changed_documents`](crate::images::store::keys::changed_documents).
@@ -60,7 +64,7 @@ impl Indexes {
             (attributes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), vectors)
         });
         let (vectors, attributes, covered) = (vectors?.into(), attributes.into(), covered.into());
-        Ok(Self { uid, vectors, attributes, covered, restored: collection.unwrap_or_default(), changed: 0.into() })
+        Ok(Self { uid, vectors, attributes, covered, restored: collection.unwrap_or_default(), ..Self::default() })
     }
 
     /// The index of a field, if it has one.
@@ -102,7 +106,8 @@ impl Indexes {
     /// Approximate memory of all indexes, with ids and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
-        (vectors + self.attributes.read().memory_bytes()) as u64
+        // This does not queue behind a writer that waits for a slow read.
+        (vectors + self.attributes.read_recursive().memory_bytes()) as u64
     }
 
     /// Approximate memory that writing a checkpoint takes besides, in bytes.

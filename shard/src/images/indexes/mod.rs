@@ -2,6 +2,7 @@
 //! embeddings. A [`checkpoint`] keeps them on disk.
 
 pub(super) mod cache;
+pub(super) mod changes;
 pub(super) mod checkpoint;
 mod checkpoint_store;
 pub(super) mod collection;

@@ -65,6 +65,7 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &I
     let indexes: BTreeMap<_, _> =
         schema_of(&stored).fields.keys().filter_map(|id| Some((*id, collection.vector(*id)?))).collect();
     let attributes = |out: &mut dyn Write| {
+        drop(collection.attributes_as_of(data.applied()));
         attributes::export(&collection.attributes, out)?;
         // The indexes must not contain records that a crash can still lose.
         state.store.flush().map_err(std::io::Error::other)

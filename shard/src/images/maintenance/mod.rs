@@ -150,6 +150,10 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
             is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
         }
         busy |= is_busy;
+        // The rest would wait for the same slow read.
+        if !collection.try_catch_up(data.applied()) {
+            continue;
+        }
         graphs::limit_changes(&data, &collection)?;
         attributes::compact(&collection.attributes);
         // New images are added to the graph even if this fails.

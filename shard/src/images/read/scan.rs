@@ -61,8 +61,9 @@ impl Snapshot {
             }
             if found.documents.len() >= scan.most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
                 let indexes = self.moment.indexes.as_ref();
-                let remaining =
-                    indexes.map_or(0, |own| own.attributes.read().count_between(found.cursor, scan.last_doc));
+                let remaining = indexes.map_or(0, |own| {
+                    own.attributes_as_of(self.moment.applied).count_between(found.cursor, scan.last_doc)
+                });
                 return Ok(Scanned { remaining, ..found });
             }
             found.cursor = doc;

@@ -136,7 +136,7 @@ impl Snapshot {
 
     /// The documents that satisfy a filter by now, which may be after the snapshot.
     pub(crate) fn select_now(&self, filter: &Filter) -> Option<Selection> {
-        self.moment.indexes.as_ref()?.attributes.read().select_any(filter)
+        self.moment.indexes.as_ref()?.attributes_as_of(self.moment.applied).select_any(filter)
     }
 }
 

@@ -6,24 +6,28 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::values;
 use omma_index::attributes::AttributeIndex;
-use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredValue};
+use omma_proto::internal::v1::StoredCollection;
+use parking_lot::RwLockWriteGuard;
 
 use super::data::{ReplicaData, Retired};
 use crate::group::state_machine::StateError;
-use crate::images::DocId;
 use crate::images::indexes::cache::ValuePlace;
-use crate::images::indexes::collection::{Indexes, inserted};
+use crate::images::indexes::changes::IndexChange;
+use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::VectorIndex;
 use crate::images::store::documents::{open_embeddings, values_from};
-use crate::images::store::keys::Version;
 use crate::images::store::slots::Slots;
 use crate::store::{Batch, TableView};
+
+/// Longest wait of a batch for the reads of its attribute indexes. After that their changes are deferred.
+const PATIENCE: Duration = Duration::from_millis(20);
 
 /// One collection at one moment.
 pub(in crate::images) struct Moment {
@@ -36,32 +40,6 @@ pub(in crate::images) struct Moment {
     pub(in crate::images) indexes: Option<Arc<Indexes>>,
     pub(in crate::images) vectors: BTreeMap<FieldId, Arc<VectorIndex>>,
     _lease: Arc<()>,
-}
-
-/// What a batch changes in the indexes of a collection.
-pub(in crate::images) enum IndexChange {
-    Insert {
-        doc: DocId,
-        record: StoredRecord,
-        attributes: Attributes,
-    },
-    Update {
-        doc: DocId,
-        old: Attributes,
-        new: Attributes,
-    },
-    Remove(DocId),
-    /// A field with this name is dropped.
-    DropAttribute(String),
-    AddEmbeddings {
-        field: FieldId,
-        doc: DocId,
-        value: StoredValue,
-    },
-    RemoveEmbeddings {
-        field: FieldId,
-        version: Version,
-    },
 }
 
 /// The state after a batch of entries.
@@ -124,8 +102,15 @@ impl ReplicaData {
                 indexes
             }
         };
-        let attributes = indexes.attributes.read();
-        let moment = self.moment(uid)?;
+        let mut attributes = indexes.attributes.read();
+        let mut moment = self.moment(uid)?;
+        if indexes.is_behind(moment.applied) {
+            drop((attributes, moment));
+            let mut locked = indexes.attributes.write();
+            moment = self.moment(uid)?;
+            indexes.catch_up(&mut locked, moment.applied);
+            attributes = RwLockWriteGuard::downgrade(locked);
+        }
         let selected = select(&moment, &attributes);
         Ok((moment, selected))
     }
@@ -145,8 +130,14 @@ impl ReplicaData {
         for (uid, changes) in &mut index_changes {
             self.keep_namesakes(*uid, changes)?;
         }
-        let mut locked: Vec<_> = indexes.iter().map(|indexes| indexes.attributes.write()).collect();
-        locked.iter_mut().zip(index_changes.values()).for_each(|(index, changes)| change_attributes(index, changes));
+        let (mut locked, until) = (Vec::new(), Instant::now() + PATIENCE);
+        for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
+            indexes.deferred.lock().push_back((applied, changes));
+            if let Some(mut attributes) = indexes.attributes.try_write_until(until) {
+                indexes.catch_up(&mut attributes, applied);
+                locked.push(attributes);
+            }
+        }
         let mut published = self.published.lock();
         let dropped = self.collections.update(collections.into_values());
         (published.applied, published.slots, published.table) = (applied, slots, None);
@@ -210,20 +201,6 @@ impl ReplicaData {
                 self.cache.remove(place);
                 vector.upgrade().into_iter().for_each(|vector| vector.remove(version));
             }
-        }
-    }
-}
-
-fn change_attributes(index: &mut AttributeIndex, changes: &[IndexChange]) {
-    for change in changes {
-        match change {
-            IndexChange::Insert { doc, record, attributes } => {
-                index.insert_image(*doc, &record.id, inserted(record), attributes)
-            }
-            IndexChange::Update { doc, old, new } => index.update(*doc, old, new),
-            IndexChange::Remove(doc) => index.remove(*doc),
-            IndexChange::DropAttribute(name) => index.remove_attribute(name),
-            IndexChange::AddEmbeddings { .. } | IndexChange::RemoveEmbeddings { .. } => {}
         }
     }
 }

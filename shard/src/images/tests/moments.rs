@@ -68,3 +68,21 @@ fn a_count_of_long_values_is_cut_and_says_so() {
     let counted = state.count(UID, None, &["text".to_owned()], None).unwrap().attributes.remove(0);
     assert_eq!((counted.values.len(), counted.truncated), (9, true));
 }
+
+#[test]
+fn entries_are_applied_during_a_slow_filter_and_the_next_read_sees_them() {
+    let (dir, rng) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed()));
+    let (state, filter) = (open(&dir), parse("n = 0").unwrap());
+    let mut write =
+        |index, id| apply(&state, index, put_in(schema(SUPPLIED, &[SUPPLIED]), vec![image(id, &unit(rng))]));
+    write(1, "old");
+    let during = state.snapshot_with(UID, None, |now| {
+        write(2, "new");
+        write(3, "newer");
+        apply(&state, 4, delete(vec!["old".to_owned()]));
+        (now.index.select(&filter).len(), state.has_deferred(UID))
+    });
+    assert_eq!(during.unwrap().1, (1, true));
+    assert_eq!(state.count(UID, Some(&filter), &[], None).unwrap().image_count, 2);
+    assert!(!state.has_deferred(UID));
+}
