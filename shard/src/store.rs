@@ -12,6 +12,7 @@ mod recovery;
 use std::io::ErrorKind;
 use std::ops::{Deref, RangeBounds};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// A stored key or value; dereferences to bytes.
@@ -108,10 +109,15 @@ fn io_error_in(error: &(dyn std::error::Error + 'static)) -> Option<std::io::Err
 #[derive(Clone)]
 pub struct Store(Arc<StoreInner>);
 
+/// Memory of an entry that was written, besides its key and its value.
+const ENTRY_BYTES: usize = 96;
+
 struct StoreInner {
     database: Database,
     path: PathBuf,
     fatal_error: OnceLock<StoreError>,
+    /// See [`TableView::written_bytes`].
+    written: AtomicU64,
 }
 
 impl StoreInner {
@@ -143,7 +149,12 @@ impl Store {
             StoreError::Io { path, source } => StoreError::Open { path, source },
             known => known,
         })?;
-        let store = Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() }));
+        let store = Self(Arc::new(StoreInner {
+            database,
+            path: path.to_owned(),
+            fatal_error: OnceLock::new(),
+            written: AtomicU64::new(0),
+        }));
         let written = recovery::skip_used_sequence_numbers(path, &store.0.database);
         if matches!(written, Err(fjall::Error::Poisoned)) {
             // A compaction that was due may have met damage already.
@@ -247,6 +258,9 @@ impl Table {
     pub fn apply(&self, batch: Batch) -> Result<(), StoreError> {
         let TableView { keyspace, inner, .. } = &self.0;
         let mut changes = inner.database.batch();
+        let bytes =
+            batch.0.iter().map(|(key, value)| ENTRY_BYTES + key.len() + value.as_ref().map_or(0, |value| value.len()));
+        inner.written.fetch_add(bytes.sum::<usize>() as u64, Ordering::Relaxed);
         for (key, value) in batch.0 {
             match value {
                 Some(value) => changes.insert(keyspace, key, value),
@@ -294,6 +308,11 @@ pub struct TableView {
 }
 
 impl TableView {
+    /// Approximate bytes that this process has written to the whole store until now.
+    pub fn written_bytes(&self) -> u64 {
+        self.inner.written.load(Ordering::Relaxed)
+    }
+
     /// The value at `key`.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, StoreError> {
         let found = match &self.snapshot {

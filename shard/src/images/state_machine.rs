@@ -15,6 +15,8 @@ impl StateMachine for ImageState {
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
+        // The maintenance may be busy for minutes.
+        self.inner.expire_backups();
         apply(&self.data(), &entries, &raft)
     }
 

@@ -135,7 +135,7 @@ impl Schedule {
 
 /// One round over all collections. Returns whether more work can be done immediately.
 fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
-    state.backups.drop_idle();
+    state.expire_backups();
     let data = state.data();
     data.remove_retired();
     let mut busy = false;

@@ -15,6 +15,8 @@ use crate::store::TableView;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Most snapshots of one replica at a time. Each keeps the store from reclaiming space.
 pub(in crate::images) const MAX_SNAPSHOTS: usize = 8;
+/// A snapshot may always hold this much memory, so that a full node can be backed up.
+const HARMLESS_BYTES: u64 = 16 << 20;
 
 /// A collection at one applied index.
 pub(in crate::images) struct BackupSnapshot {
@@ -27,6 +29,8 @@ pub(in crate::images) struct BackupSnapshot {
 struct Open {
     snapshot: Arc<BackupSnapshot>,
     tenant: u64,
+    /// What had been written to the store when it was taken.
+    written_before: u64,
     last_used: Instant,
     /// Its last page was read. It only stays in case that answer was lost.
     finished: bool,
@@ -40,6 +44,14 @@ impl Backups {
     /// Drops snapshots that are no longer read.
     pub(in crate::images) fn drop_idle(&self) {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
+    }
+
+    /// Drops snapshots that hold more memory than is `free`. Each holds all that was written since, by any tenant.
+    pub(in crate::images) fn drop_costly(&self, free: impl Fn() -> Option<u64>) {
+        self.0.lock().retain(|_, open| {
+            let held = open.snapshot.table.written_bytes() - open.written_before;
+            held <= HARMLESS_BYTES || !open.finished && free().is_none_or(|free| held <= free)
+        });
     }
 
     /// Keeps a snapshot, and returns its id. One tenant gets at most half of the free ones, so that others can get one.
@@ -56,7 +68,16 @@ impl Backups {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let id = rand::random_range(1..u64::MAX);
-        all.insert(id, Open { snapshot: Arc::new(snapshot), tenant, last_used: Instant::now(), finished: false });
+        all.insert(
+            id,
+            Open {
+                written_before: snapshot.table.written_bytes(),
+                snapshot: Arc::new(snapshot),
+                tenant,
+                last_used: Instant::now(),
+                finished: false,
+            },
+        );
         Ok(id)
     }
 

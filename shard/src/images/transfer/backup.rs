@@ -188,4 +188,18 @@ mod tests {
         apply(&state, 3, Command::Drop(omma_proto::internal::v1::DropRecords {}));
         assert!(matches!(begin(&state), Err(StateError::Dropped)));
     }
+
+    #[test]
+    fn a_snapshot_expires_when_the_writes_that_it_holds_would_fill_the_memory() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = open(&dir);
+        let snapshot = begin(&state).unwrap();
+        let outlasts = |free| {
+            state.inner.backups.drop_costly(|| Some(free));
+            state.inner.backups.get(snapshot.backup_id, UID).is_ok()
+        };
+        assert!(outlasts(0));
+        state.inner.store.table("other").unwrap().insert("key", vec![0; 17 << 20]).unwrap();
+        assert!(outlasts(18 << 20) && !outlasts(16 << 20));
+    }
 }
