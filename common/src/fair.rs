@@ -81,6 +81,11 @@ impl QuotaGuard {
         allowed
     }
 
+    /// The amount that it holds.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
     /// The whole amount of the quota.
     pub fn total(&self) -> usize {
         self.quota.total

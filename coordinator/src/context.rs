@@ -33,8 +33,8 @@ pub(crate) struct Coordinator {
     pub(crate) clients: Arc<ClientLimits>,
     /// A request that learns takes a core for seconds, and hundreds of megabytes. So clients take turns.
     pub(crate) learning: FairSemaphore,
-    /// Each client stores the weights of one request at a time.
-    pub(crate) new_projections: ClientSemaphores,
+    /// A client sends weights to the nodes, or reads the whole metadata, for one request at a time.
+    pub(crate) transfers: ClientSemaphores,
     pub(crate) shutdown: Shutdown,
     pub(crate) access: Access,
 }
@@ -50,7 +50,7 @@ impl Coordinator {
             limits,
             clients: ClientLimits::new(&limits),
             learning: FairSemaphore::new(1, MAX_WAITING_TO_LEARN),
-            new_projections: ClientSemaphores::new(1),
+            transfers: ClientSemaphores::new(1),
             shutdown,
             access,
         }
@@ -91,6 +91,14 @@ impl Context {
     /// The same request for one of its many steps, whose answers are dropped with the result.
     pub(crate) fn for_step(&self) -> Self {
         Self { memory: RequestMemory::new(&self.coordinator.clients, self.client), ..self.clone() }
+    }
+
+    /// See [`ClientLimits::compute`].
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        self.coordinator.clients.compute(self.client, work).await
     }
 
     /// Reserves memory for a shard node's answer until the request is answered.

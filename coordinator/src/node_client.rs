@@ -309,7 +309,7 @@ mod tests {
     async fn refused(nodes: &Nodes) {
         let client = nodes.get("127.0.0.1:1").unwrap();
         let deadline = Deadline::after(Duration::from_secs(5));
-        let error = client.call(deadline, node::GetNodeStatusRequest {}).await.unwrap_err();
+        let error = client.call(deadline, node::GetNodeStatusRequest::default()).await.unwrap_err();
         assert_eq!((error.next, error.error.reason), (RetryAction::OtherReplica, Reason::NodeUnreachable));
         assert!(client.is_avoided());
         assert_eq!(client.in_flight(), 0);

@@ -70,11 +70,19 @@ impl<U: Message + Name + Default> Decoder for CheckedDecoder<U> {
     }
 }
 
+/// The fields of an encoded public request whose message has this `name`. The count ends soon above [`MAX_FIELDS`].
+///
+/// # Errors
+/// If it cannot be decoded.
+pub fn field_count(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
+    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else { return Ok(0) };
+    let mut fields = 0;
+    SCHEMA.count(*message, request, DEEPEST, &mut fields).map(|()| fields)
+}
+
 /// Refuses a request with too many fields, or one that cannot be decoded. `name` is the name of its message.
 fn check(name: &str, request: &[u8]) -> Result<(), Status> {
-    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else { return Ok(()) };
-    let mut fields = 0;
-    SCHEMA.count(*message, request, DEEPEST, &mut fields).map_err(|error| Status::internal(error.to_string()))?;
+    let fields = field_count(name, request).map_err(|error| Status::internal(error.to_string()))?;
     match fields > MAX_FIELDS {
         true => Err(Status::resource_exhausted(format!("the message has more than {MAX_FIELDS} fields"))),
         false => Ok(()),

@@ -25,6 +25,11 @@ fn of(condition: Condition) -> Filter {
     Filter { condition: Some(condition) }
 }
 
+/// Reads a filter that the metadata keep encoded; `None` if there is none, or it is unreadable.
+pub fn decode(encoded: &[u8]) -> Option<Filter> {
+    <Filter as prost::Message>::decode(encoded).ok().filter(|filter| filter.condition.is_some())
+}
+
 /// The attribute has this value, or is a list of strings that contains it.
 pub fn equals(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     of(Condition::Equals(EqualsCondition { attribute: attribute.into(), value: Some(value) }))

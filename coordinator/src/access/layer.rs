@@ -15,7 +15,8 @@ use super::Access;
 use super::audit::audit_refused;
 use super::call_time::CallTime;
 use super::caller::{Caller, ClientId, Role};
-use super::limits::{ClientLimits, RequestMemory, reserving};
+use super::limits::{ClientLimits, RequestMemory};
+use super::messages::Admission;
 use crate::metrics::count_request;
 
 /// The health check has nothing confidential, and the probes of an orchestrator have no credentials.
@@ -68,8 +69,8 @@ impl AdmissionLayer {
         Ok(caller)
     }
 
-    /// Adds [`Admitted`] to a request that may be served, and returns the request's memory.
-    async fn admit(&self, request: &mut Request<Body>) -> Result<RequestMemory, ApiError> {
+    /// Adds [`Admitted`] to a request that may be served, and returns what admits its messages.
+    async fn admit(&self, request: &mut Request<Body>) -> Result<Admission, ApiError> {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::of(&caller, address);
@@ -77,7 +78,10 @@ impl AdmissionLayer {
         let permit = Arc::new(self.limits.admit(client).await.inspect_err(count)?);
         let memory = RequestMemory::new(&self.limits, client);
         request.extensions_mut().insert(Admitted { caller, client, memory: memory.clone(), permit });
-        Ok(memory)
+        let path = request.uri().path();
+        let message = format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into();
+        let is_read = (self.roles_of)(path).is_some_and(|roles| roles.starts_with(&[Role::Read]));
+        Ok(Admission { limits: self.limits.clone(), client, memory, message, is_read })
     }
 }
 
@@ -94,13 +98,13 @@ where
         BoxCloneSyncService::new(service_fn(move |mut request| {
             let (layer, inner) = (layer.clone(), inner.clone());
             async move {
-                let (memory, limits) = match layer.admit(&mut request).await {
-                    Ok(memory) => (memory, &layer.limits),
+                let (memory, admission) = match layer.admit(&mut request).await {
+                    Ok(admission) => (admission.memory.clone(), admission),
                     Err(error) => return Ok(error.to_status().into_http()),
                 };
-                let time = CallTime::new(request.headers(), limits.time);
+                let time = CallTime::new(request.headers(), layer.limits.time);
                 request.extensions_mut().insert(time);
-                let request = request.map(|body| reserving(body, memory.clone(), limits));
+                let request = request.map(|body| admission.of_body(body));
                 let Ok(answer) = tokio::time::timeout(time.allowed(), inner.oneshot(request)).await else {
                     let error =
                         ApiError::new(Reason::DeadlineExceeded, "the request was not received and answered in time");

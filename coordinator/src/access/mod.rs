@@ -10,6 +10,7 @@ mod jwt;
 pub mod keys;
 mod layer;
 mod limits;
+mod messages;
 mod refusals;
 mod scope;
 

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::http::HeaderMap;
 use axum::http::uri::PathAndQuery;
 use bytes::{Bytes, BytesMut};
@@ -11,10 +11,11 @@ use futures::{Stream, StreamExt, stream};
 use http_body_util::BodyExt;
 use omma_common::deadline::TIMEOUT_HEADER;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::{ClientSemaphores, QuotaGuard};
-use omma_common::serve::ConnectInfo;
+use omma_common::fair::QuotaGuard;
+use omma_common::serve::{ConnectInfo, hold_until_sent};
 use parking_lot::Mutex;
 use prost::Message;
+use serde::Serialize;
 use tonic::body::Body as GrpcBody;
 use tonic::codegen::http;
 use tonic_prost::ProstCodec;
@@ -23,8 +24,9 @@ use tower::util::BoxCloneSyncService;
 use super::failure::RestError;
 use super::form::{self, Form};
 use super::request::RestRequest;
+use super::response::{Answer, json_response};
 use crate::access::{Access, Caller, ClientId, ClientLimits, out_of_memory};
-use crate::context::compute;
+use crate::router::outcome_unknown;
 
 /// The services of the gRPC port, with the same layers.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
@@ -32,8 +34,10 @@ type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<Grpc
 /// Headers that are passed on: the credentials, the deadline and the trace.
 const PASSED_ON: [&str; 4] = ["authorization", TIMEOUT_HEADER, "traceparent", "tracestate"];
 
-/// A body up to this size is parsed at once.
+/// A body up to this size is parsed or written at once.
 const SMALL_BODY_BYTES: usize = 32 << 10;
+/// Approximate memory of a decoded answer for each byte of its encoding.
+const DECODED_BYTES: usize = 4;
 
 /// Turns HTTP requests into RPCs.
 #[derive(Debug, Clone)]
@@ -41,8 +45,6 @@ pub(crate) struct Gateway {
     services: Services,
     limits: Arc<ClientLimits>,
     access: Access,
-    /// Each client has one large body parsed at a time.
-    parsers: Arc<ClientSemaphores>,
     /// Most bytes of a body, or of a line of one that is a stream.
     pub(super) max_bytes: usize,
 }
@@ -57,13 +59,7 @@ impl Gateway {
     {
         // Base64 takes four characters for three bytes.
         let max_bytes = max_bytes / 3 * 4;
-        Self {
-            services: BoxCloneSyncService::new(services),
-            limits,
-            access,
-            parsers: Arc::new(ClientSemaphores::new(1)),
-            max_bytes,
-        }
+        Self { services: BoxCloneSyncService::new(services), limits, access, max_bytes }
     }
 
     pub(super) fn too_large(&self, what: &str) -> ApiError {
@@ -89,11 +85,7 @@ impl Gateway {
         bytes: usize,
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        if bytes <= SMALL_BODY_BYTES {
-            return Ok(parse());
-        }
-        let turn = self.parsers.acquire(client.0, 1).await;
-        Ok(compute(move || (parse(), turn)).await?.0)
+        if bytes <= SMALL_BODY_BYTES { Ok(parse()) } else { self.limits.compute(client, parse).await }
     }
 
     /// Reads a whole body into the request, and lets `make` build the message.
@@ -162,12 +154,41 @@ pub(super) struct Call {
     pub(super) gateway: Gateway,
     /// The RPC's gRPC path.
     pub(super) rpc: &'static str,
+    pub(super) is_read: bool,
     pub(super) connection: Option<ConnectInfo>,
     pub(super) rest_request: RestRequest,
     pub(super) body: Body,
 }
 
 impl Call {
+    /// As [`Call::call_rpc`], and answers in JSON. The client is charged with a large answer until it has read that.
+    pub(super) async fn answer_json<Req, Res>(
+        self,
+        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> Answer
+    where
+        Req: Message + Send + Sync + 'static,
+        Res: Message + Default + Serialize + Send + Sync + 'static,
+    {
+        let (gateway, is_read) = (self.gateway.clone(), self.is_read);
+        let client = gateway.client(&self.rest_request.headers, self.connection.as_ref());
+        let answer: Res = self.call_rpc(make).await?;
+        let bytes = answer.encoded_len();
+        if bytes <= SMALL_BODY_BYTES {
+            return Ok(json_response(&answer));
+        }
+        let reserve = |bytes: usize| {
+            let memory = gateway.reserve(client, bytes.min(gateway.limits.memory.total() / 2));
+            // A write has had its effect, and a retry gets its answer.
+            memory.map_err(|error| if is_read { error } else { outcome_unknown(error) })
+        };
+        let decoded = reserve(DECODED_BYTES * bytes)?;
+        let response = gateway.limits.compute(client, move || json_response(&answer)).await?;
+        drop(decoded);
+        let memory = reserve(response.body().size_hint().lower() as usize)?;
+        Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
+    }
+
     /// Makes the RPC. The body is read only after the caller has been authorised, and `make` then builds the message.
     pub(super) async fn call_rpc<Req, Res>(
         self,
@@ -177,7 +198,7 @@ impl Call {
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Send + Sync + 'static,
     {
-        let Self { gateway, rpc, connection, rest_request, body } = self;
+        let Self { gateway, rpc, connection, rest_request, body, .. } = self;
         let (headers, services, client) = (rest_request.headers.clone(), gateway.services.clone(), connection.clone());
         let problem = Arc::new(Mutex::new(None));
         let noted = problem.clone();

@@ -9,7 +9,7 @@ use super::call::Call;
 use super::endpoint::{BodyKind, Endpoint};
 use super::images::decoded;
 use super::request::RestRequest;
-use super::response::{Answer, json_response};
+use super::response::Answer;
 
 /// Whose copies to find: one of the two.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -47,5 +47,5 @@ pub(crate) fn by_body() -> Endpoint {
 }
 
 async fn serve(call: Call) -> Answer {
-    Ok(json_response(&call.call_rpc::<_, pb::SearchDuplicatesResponse>(message).await?))
+    call.answer_json::<_, pb::SearchDuplicatesResponse>(message).await
 }

@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::call::Call;
 use super::request::{COMMON_PARAMETERS, RestRequest};
-use super::response::{Answer, json_response};
+use super::response::Answer;
 
 /// Makes the schema of a type, which is `T::json_schema`.
 pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
@@ -102,7 +102,7 @@ async fn serve<Req: Message + 'static, Res: Message + Default + Serialize + 'sta
     call: Call,
     make: fn(&RestRequest) -> Result<Req, ApiError>,
 ) -> Answer {
-    Ok(json_response(&call.call_rpc::<Req, Res>(make).await?))
+    call.answer_json::<Req, Res>(make).await
 }
 
 /// Reads the body as a message, and adds the fields from the rest of the request.
@@ -125,6 +125,7 @@ pub(crate) struct Route {
     /// The RPC's gRPC path, and its comment in the protocol.
     pub(super) rpc: &'static str,
     pub(super) description: &'static str,
+    pub(super) is_read: bool,
     /// The schema of the RPC's request.
     pub(super) request: SchemaOf,
     pub(super) endpoint: Endpoint,
@@ -135,9 +136,10 @@ impl Route {
         method: Method,
         path: &'static str,
         (rpc, description): (&'static str, &'static str),
+        is_read: bool,
         endpoint: Endpoint,
     ) -> Self {
-        Self { method, path, rpc, description, request: Req::json_schema, endpoint }
+        Self { method, path, rpc, description, is_read, request: Req::json_schema, endpoint }
     }
 
     /// The names of the parts of the path.

@@ -251,7 +251,7 @@ async fn serve_put_many(call: Call) -> Answer {
         };
         Ok(pb::PutImagesRequest { images, ..request.parameters()? })
     };
-    Ok(json_response(&call.call_rpc::<_, pb::PutImagesResponse>(make).await?))
+    call.answer_json::<_, pb::PutImagesResponse>(make).await
 }
 
 pub(crate) fn thumbnail() -> Endpoint {
@@ -323,7 +323,7 @@ async fn serve_list(call: Call) -> Answer {
         };
         Ok(pb::ListImagesRequest { order, ..request.parameters()? })
     };
-    Ok(json_response(&call.call_rpc::<_, pb::ListImagesResponse>(make).await?))
+    call.answer_json::<_, pb::ListImagesResponse>(make).await
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use super::call::{Call, Gateway, next_piece};
 use super::endpoint::{BodyKind, Endpoint};
 use super::failure::RestError;
 use super::images::NewImage;
+use super::request::check_parts;
 use super::response::Answer;
 use crate::access::ClientId;
 
@@ -141,6 +142,7 @@ impl Lines {
 
 /// Parses a line. An error comes with the id, if that can be read.
 fn image_of(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
+    check_parts("line", line).map_err(|error| (String::new(), error))?;
     serde_json::from_slice::<NewImage>(line)
         .map_err(|e| ApiError::field("line", format!("is not valid JSON for an image: {e}")))
         .and_then(|image| image.message(""))
@@ -161,7 +163,7 @@ pub(crate) fn ingest() -> Endpoint {
 }
 
 async fn serve(call: Call) -> Answer {
-    let Call { gateway, rpc, connection, rest_request, body } = call;
+    let Call { gateway, rpc, connection, rest_request, body, .. } = call;
     let common: pb::IngestImagesRequest = rest_request.parameters()?;
     check_request_id(&common.request_id).map_err(|problem| ApiError::field("Idempotency-Key", problem))?;
     let (errors, refused) = mpsc::channel(16);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, header};
 use bytes::Bytes;
 use omma_common::error::ApiError;
+use omma_proto::codec::MAX_FIELDS;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Number, Value, json};
 
@@ -101,9 +102,29 @@ impl RestRequest {
             return Err(ApiError::field("body", "is a form; this call takes JSON"));
         }
         let body: &[u8] = if self.body.is_empty() { b"{}" } else { &self.body };
+        check_parts("body", body)?;
         serde_json::from_slice(body)
             .map_err(|e| ApiError::field("body", format!("is not valid JSON for this call: {e}")))
     }
+}
+
+/// Refuses JSON with more strings and objects than any request has, before it is parsed: each takes many times its bytes in memory.
+pub(super) fn check_parts(path: &str, json: &[u8]) -> Result<(), ApiError> {
+    /// A field has a name, and a value.
+    const MOST: usize = 2 * MAX_FIELDS;
+    let (mut parts, mut in_string, mut bytes) = (0, false, json.iter());
+    // A shorter text cannot have too many.
+    while json.len() > 2 * MOST
+        && let Some(byte) = bytes.next()
+    {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => (parts, in_string) = (parts + usize::from(in_string), !in_string),
+            b'{' if !in_string => parts += 1,
+            _ => {}
+        }
+    }
+    crate::validate::at_most(path, ["has", "strings and objects"], parts, "JSON parts", MOST)
 }
 
 /// The JSON value of a parameter with this schema.

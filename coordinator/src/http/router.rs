@@ -73,5 +73,6 @@ async fn answer(route: &Route, known: Arc<Known>, gateway: Gateway, request: Req
     if !route.endpoint.takes_attributes {
         rest_request.check_names()?;
     }
-    (route.endpoint.serve)(Call { gateway, rpc: route.rpc, connection, rest_request, body }).await
+    (route.endpoint.serve)(Call { gateway, rpc: route.rpc, is_read: route.is_read, connection, rest_request, body })
+        .await
 }

@@ -12,7 +12,7 @@ use super::call::Call;
 use super::endpoint::{BodyKind, Endpoint, properties};
 use super::images::decoded;
 use super::request::{RestRequest, repeated};
-use super::response::{Answer, json_response};
+use super::response::Answer;
 
 /// What to search for: one of `picture`, `embedding`, `image_id`, `text` and `terms`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -228,8 +228,8 @@ pub(crate) fn by_body() -> Endpoint {
 }
 
 async fn serve_one(call: Call) -> Answer {
-    let found = call.call_rpc::<_, pb::SearchResponse>(one).await;
-    Ok(found.map_or_else(|failure| failure.answer("query."), |found| json_response(&found)))
+    let found = call.answer_json::<_, pb::SearchResponse>(one).await;
+    Ok(found.unwrap_or_else(|failure| failure.answer("query.")))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -253,5 +253,5 @@ async fn serve_batch(call: Call) -> Answer {
         let queries = queries.collect::<Result<_, _>>()?;
         Ok(pb::BatchSearchRequest { queries, include_attributes, ..rest_request.parameters()? })
     };
-    Ok(json_response(&call.call_rpc::<_, pb::BatchSearchResponse>(make).await?))
+    call.answer_json::<_, pb::BatchSearchResponse>(make).await
 }

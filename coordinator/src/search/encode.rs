@@ -127,7 +127,11 @@ impl<'a> TermEncoder<'a> {
         let (Some(projection), Some(embedding)) = (&self.field.projection, embedding.clone()) else {
             return Ok(embedding);
         };
-        let request = node::ProjectEmbeddingRequest { projection: Some(projection.clone()), embedding };
+        let request = node::ProjectEmbeddingRequest {
+            projection: Some(projection.clone()),
+            embedding,
+            client: self.reader.context.client.0,
+        };
         Box::pin(any_node::ask(self.reader.context, "project the query", request, |_, answer| {
             Ok(Some(answer.embedding))
         }))

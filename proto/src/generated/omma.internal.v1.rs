@@ -17,9 +17,13 @@ pub struct SubscriptionEntry {
     /// See Signal.baseline.
     #[prost(float, tag = "6")]
     pub baseline: f32,
-    /// Parsed, and with the colours among its words.
-    #[prost(message, optional, tag = "7")]
-    pub filter: ::core::option::Option<super::super::v1::Filter>,
+    /// An omma.v1.Filter: parsed, and with the colours among its words. Empty: none. The metadata keep filters encoded, because each
+    /// change copies them.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub filter: ::prost::bytes::Bytes,
+    /// The same of Subscription.filter.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub given_filter: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for SubscriptionEntry {
     const NAME: &'static str = "SubscriptionEntry";
@@ -253,11 +257,11 @@ pub struct JobEntry {
 }
 /// Nested message and enum types in `JobEntry`.
 pub mod job_entry {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Work {
-        /// Without its condition once the job has ended: filters may be large.
-        #[prost(message, tag = "5")]
-        DeleteMatching(super::super::super::v1::Filter),
+        /// An encoded omma.v1.Filter. Empty once the job has ended: filters may be large.
+        #[prost(bytes, tag = "5")]
+        DeleteMatching(::prost::bytes::Bytes),
         /// Id of the field.
         #[prost(uint32, tag = "6")]
         Backfill(u32),
@@ -6214,6 +6218,8 @@ pub struct ProjectEmbeddingRequest {
     /// Packed little-endian f32.
     #[prost(bytes = "bytes", tag = "2")]
     pub embedding: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "3")]
+    pub client: u64,
 }
 impl ::prost::Name for ProjectEmbeddingRequest {
     const NAME: &'static str = "ProjectEmbeddingRequest";
@@ -6244,6 +6250,8 @@ impl ::prost::Name for ProjectEmbeddingResponse {
 pub struct ReadProjectionRequest {
     #[prost(message, optional, tag = "1")]
     pub projection: ::core::option::Option<super::super::v1::Projection>,
+    #[prost(fixed64, tag = "2")]
+    pub client: u64,
 }
 impl ::prost::Name for ReadProjectionRequest {
     const NAME: &'static str = "ReadProjectionRequest";
@@ -7258,7 +7266,11 @@ impl ::prost::Name for DropCollectionResponse {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetNodeStatusRequest {}
+pub struct GetNodeStatusRequest {
+    /// If set, the answer has only the counts of this collection, and the leaders and applied indexes of the replicas.
+    #[prost(uint64, optional, tag = "1")]
+    pub collection_uid: ::core::option::Option<u64>,
+}
 impl ::prost::Name for GetNodeStatusRequest {
     const NAME: &'static str = "GetNodeStatusRequest";
     const PACKAGE: &'static str = "omma.internal.v1";

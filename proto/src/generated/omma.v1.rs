@@ -9217,7 +9217,7 @@ pub struct AttributeCounts {
     /// Most frequent first.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<ValueCount>,
-    /// There are more values. If a shard group has more than 1000, the counts may be too low.
+    /// There are more values. If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
     #[prost(bool, tag = "3")]
     pub truncated: bool,
 }

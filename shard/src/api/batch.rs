@@ -26,6 +26,7 @@ impl Batch {
     /// that it is retried; so does a lack if no image is done.
     pub(super) async fn prepare(builder: &RecordBuilder<'_>, images: Vec<NewImage>) -> ApiResult<Self> {
         let (asks, mut batch) = (Vec::from_iter(images.iter().map(|image| image.find_duplicates)), Self::default());
+        let count = images.len();
         let mut chunks = builder.records(images).ready_chunks(AT_ONCE).boxed();
         while let Some(mut records) = chunks.next().await {
             for (position, record) in (batch.records.len()..).zip(&records) {
@@ -49,6 +50,10 @@ impl Batch {
             }
             batch.records.extend(records.into_iter().map(|record| record.map_err(ApiError::unfinished_if_late)));
             batch.duplicates.resize(batch.records.len(), Vec::new());
+            // Raft runs on the same threads.
+            if batch.records.len() < count {
+                tokio::task::yield_now().await;
+            }
         }
         match batch.unfinished() {
             Some(error) if batch.records.iter().all(Result::is_err) => Err(error.clone()),

@@ -167,8 +167,12 @@ shard_service! {
 }
 
 impl ShardApi {
-    async fn status(&self, _: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
+    async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
+        if let Some(uid) = request.collection_uid {
+            let turn = self.node.descriptions.acquire(node.accounts.client_of(uid), 1).await;
+            return Ok(blocking(move || (node.status_of_collection(uid), turn)).await.0);
+        }
         // On a blocking thread, because it takes many locks. Replicas hold them only briefly while they apply commands.
         Ok(blocking(move || node.status()).await)
     }

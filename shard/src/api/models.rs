@@ -47,9 +47,9 @@ impl ShardApi {
         request: ProjectEmbeddingRequest,
         _: Deadline,
     ) -> ApiResult<ProjectEmbeddingResponse> {
-        let ProjectEmbeddingRequest { projection, embedding } = request;
+        let ProjectEmbeddingRequest { projection, embedding, client } = request;
         let input = vector::from_bytes(&embedding).map_err(|problem| ApiError::field("embedding", problem))?;
-        let projected = project(&self.node, &projection.unwrap_or_default(), input.into()).await?;
+        let projected = project(&self.node, client, &projection.unwrap_or_default(), input.into()).await?;
         Ok(ProjectEmbeddingResponse { embedding: vector::to_bytes(&projected.whole) })
     }
 
@@ -59,6 +59,8 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<ReadProjectionResponse> {
         let weights = self.node.models.projections.get(&request.projection.unwrap_or_default()).await?;
-        Ok(ReadProjectionResponse { weights: blocking(move || vector::to_bytes(&weights)).await })
+        Ok(ReadProjectionResponse {
+            weights: self.node.compute(request.client, move || vector::to_bytes(&weights)).await,
+        })
     }
 }

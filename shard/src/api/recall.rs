@@ -54,7 +54,7 @@ impl ShardApi {
         let records =
             Vec::from_iter(request.images.iter().zip(&request.intents).map(|(image, intent)| outline(image, intent)));
         let request_id = request.request_id.clone();
-        Ok(blocking(move || recall(&shard.state, &header, &request_id, &records)).await?)
+        Ok(self.node.compute(request.client, move || recall(&shard.state, &header, &request_id, &records)).await?)
     }
 
     pub(super) async fn recall(&self, request: RecallPutRequest, deadline: Deadline) -> ApiResult<RecallPutResponse> {

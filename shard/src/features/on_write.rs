@@ -22,8 +22,8 @@ use super::deriver::{Deriver, Draft, Input};
 use super::deriver_of;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
+use crate::node::Node;
 use crate::node::encode::count_refusal;
-use crate::node::{Node, blocking};
 
 /// Most pictures of one request that wait for the encoder at once. The limit leaves room for other requests.
 const MAX_CONCURRENT_PICTURES: usize = 32;
@@ -121,13 +121,13 @@ impl<'a> RecordBuilder<'a> {
         let computed = Schema::from(self.header).all().filter(|field| field.origin() == Origin::Picture && !reencode);
         let (fields, picture) = (Vec::from_iter(computed.map(|field| field.id)), draft.picture.clone());
         let (state, uid, id) = (self.state.clone(), self.header.collection_uid, id.to_owned());
-        let (digest, stored) = blocking(move || {
+        let work = move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&picture).as_bytes());
             let stored =
                 state.snapshot_of(uid)?.document(&id, fields)?.filter(|stored| stored.record.content_digest == digest);
             Ok::<_, StateError>((digest, stored))
-        })
-        .await?;
+        };
+        let (digest, stored) = self.node.compute(self.flow.client, work).await?;
         draft.values.extend(stored.unwrap_or_default().values);
         Ok(digest)
     }

@@ -43,8 +43,8 @@ pub enum StateError {
     TooLarge,
     /// The snapshot of a backup has expired.
     #[error(
-        "the backup's snapshot has expired, because nobody read it for two minutes or its node restarted: back up the \
-         group again"
+        "the backup's snapshot has expired, because nobody read it for two minutes, or its node restarted or \
+         needed the memory: back up the group again"
     )]
     BackupExpired,
     /// Too many backups of the group are running.

@@ -21,6 +21,7 @@ use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::Permits;
+use omma_common::filter;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::stored;
 use omma_common::slot::SlotSet;
@@ -43,6 +44,8 @@ use crate::node::{LocalReplica, Node, blocking};
 const STEP_TIME: Duration = Duration::from_secs(2);
 /// How often a node looks for groups that it has begun to lead, and a waiting job for new documents.
 const TICK: Duration = Duration::from_millis(250);
+/// How often such a job takes a step while its collection does not change.
+const IDLE_TIME: Duration = Duration::from_secs(5);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a step works on.
@@ -118,6 +121,7 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
             stall.end(&mut part);
         }
         let (begun, uid, slots) = (Instant::now(), job.collection_uid, slot_set(&slots));
+        let before = shard.state.collection(uid);
         let mut step = Step {
             node,
             turns,
@@ -152,6 +156,13 @@ async fn work(node: &Node, id: u64, group: GroupId, turns: &Turns) {
             report::fail(node, &job, failure.clone()).await;
         }
         tokio::time::sleep(next.unwrap_or(TICK)).await;
+        // A tenant may have hundreds of jobs that only follow writes.
+        while is_idle
+            && begun.elapsed() < IDLE_TIME
+            && node.local_replica(group).is_some_and(|shard| shard.state.collection(uid) == before)
+        {
+            tokio::time::sleep(TICK).await;
+        }
     }
     reporter.finish(&mut part).await;
     // Freeing millions of entries would hold up the runtime.
@@ -184,7 +195,8 @@ impl Step<'_> {
             Some(Work::DeleteMatching(filter)) => {
                 // This node's metadata may not show yet that the job is cancelled.
                 report::confirm(self.node, job.id).await?;
-                Ok(self.delete(filter).await?)
+                let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
+                Ok(self.delete(&filter::decode(filter).ok_or_else(unreadable)?).await?)
             }
             Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
             Some(Work::FindDuplicates(_)) if job.work == GROUPING => self.form_groups(job.id).await,

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_common::tenant;
 use omma_proto::internal::v1::job_entry::Work;
@@ -9,7 +10,8 @@ use omma_proto::internal::v1::{
     CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
     SlotRange, StartDeletion, StartDuplicates,
 };
-use omma_proto::v1::{Collection, Filter, JobState};
+use omma_proto::v1::{Collection, JobState};
+use prost::Message;
 use prost_types::Timestamp;
 
 use super::effect::{Applied, Changed, Effect};
@@ -73,7 +75,7 @@ pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> A
     let collection = live_collection(metadata, start.collection_uid)?.clone();
     // A filter without a condition would hold for all images.
     let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
-    let work = Work::DeleteMatching(filter);
+    let work = Work::DeleteMatching(filter.encode_to_vec().into());
     let job_id = self::start(metadata, &collection, work.clone(), start.time);
     let is_replaced = |job: &JobEntry| {
         job.state() == JobState::Failed && job.collection_uid == collection.uid && job.work.as_ref() == Some(&work)
@@ -120,7 +122,7 @@ pub(super) fn end_all(
     for job in metadata.jobs.iter_mut().filter(|job| !has_ended(job) && chosen(job)) {
         (job.state, job.end_time) = (state.into(), time);
         if deletes(job.work.as_ref()) {
-            job.work = Some(Work::DeleteMatching(Filter::default()));
+            job.work = Some(Work::DeleteMatching(Bytes::new()));
         }
     }
     let has_cursors = |job: &JobEntry| {

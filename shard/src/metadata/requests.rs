@@ -39,7 +39,7 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
         Some(Command::StartDeletion(start)) => start.filter = None,
         Some(Command::RestoreCollection(restore)) => *restore = RestoreCollection::default(),
         Some(Command::CreateSubscription(new)) => {
-            let short = |own| Subscription { text: String::new(), image_id: String::new(), filter: None, ..own };
+            let short = |own| Subscription { text: String::new(), image_id: String::new(), ..own };
             *new = SubscriptionEntry { subscription: new.subscription.take().map(short), ..Default::default() };
         }
         _ => {}

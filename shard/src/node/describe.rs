@@ -82,23 +82,31 @@ impl Node {
         };
         let metadata = StateStats { digest: digest_of(&self.metadata.current()), ..StateStats::default() };
         let mut replicas = vec![self.replica_state(&self.metadata_replica.status(), metadata)];
-        let mut collections = Vec::new();
+        replicas.extend(
+            self.local_replicas().iter().map(|shard| self.replica_state(&shard.replica.status(), shard.state.stats())),
+        );
+        GetNodeStatusResponse { node: Some(node), replicas, collections: Vec::new() }
+    }
+
+    /// What this node's replicas have of one collection. It costs no more if there are others.
+    pub(crate) fn status_of_collection(&self, uid: u64) -> GetNodeStatusResponse {
+        let mut status = GetNodeStatusResponse::default();
         for shard in self.local_replicas() {
-            let mut stats = shard.state.stats();
-            let group_id = shard.replica.group();
-            let stored = std::mem::take(&mut stats.collections).into_iter();
-            collections.extend(stored.map(|stored| CollectionCount {
-                group_id,
-                collection_uid: stored.uid,
+            let state = shard.replica.status();
+            status
+                .replicas
+                .push(self.replica_state(&state, StateStats { applied: state.applied, ..StateStats::default() }));
+            status.collections.extend(shard.state.collection(uid).map(|stored| CollectionCount {
+                group_id: state.group,
+                collection_uid: uid,
                 image_count: stored.image_count,
                 field_counts: stored.totals.iter().map(|(id, totals)| (*id, totals.image_count)).collect(),
-                digest: stored.digest,
+                digest: stored.digest.clone(),
                 thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
-                memory_bytes: shard.state.collection_memory_bytes(stored.uid),
+                memory_bytes: shard.state.collection_memory_bytes(uid),
             }));
-            replicas.push(self.replica_state(&shard.replica.status(), stats));
         }
-        GetNodeStatusResponse { node: Some(node), replicas, collections }
+        status
     }
 
     /// The leaders of this node's groups, as far as it knows.

@@ -161,6 +161,10 @@ pub(crate) struct Node {
     /// Memory for responses to reads until they are sent, in bytes.
     pub(crate) response_memory: Arc<FairQuota>,
     pub(crate) accounts: Arc<Accounts>,
+    /// See [`Node::compute`].
+    computations: ClientSemaphores,
+    /// The same for counting what a collection has. A coordinator waits only briefly for that.
+    pub(crate) descriptions: ClientSemaphores,
     /// Lets clients change the metadata in turn.
     metadata_changes: FairSemaphore,
     pub(crate) recall: RecallSampler,
@@ -214,6 +218,8 @@ impl Node {
             encoder,
             host,
             accounts: Arc::new(Accounts::new(metadata.clone())),
+            computations: ClientSemaphores::new(cores() as u32),
+            descriptions: ClientSemaphores::new(1),
             metadata_changes: FairSemaphore::new(1, MAX_WAITING_CHANGES),
             metadata,
             metadata_replica,

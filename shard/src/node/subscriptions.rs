@@ -4,12 +4,13 @@
 //! effect, and a retry that is recognised makes no second one.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
+use omma_common::filter;
 use omma_common::plan::fusion;
 use omma_common::schema::image::timestamp;
 use omma_common::schema::succession::{Predecessor, successor};
@@ -21,6 +22,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
     GroupRequestHeader, Metadata, PutRecords, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch,
 };
+use omma_proto::v1::Filter;
 use parking_lot::Mutex;
 
 use super::propose::now_micros;
@@ -40,8 +42,9 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Watchlist {
     /// The highest id that one of them has ever had.
     pub(crate) last_id: u64,
-    /// Each with the numbers of its embedding.
-    entries: Vec<(SubscriptionEntry, Vec<f32>)>,
+    entries: Vec<SubscriptionEntry>,
+    /// The embedding and the filter of each. The first comparison decodes them.
+    queries: OnceLock<Vec<(Vec<f32>, Option<Filter>)>>,
 }
 
 /// The latest ones, by the uids of their collections.
@@ -89,7 +92,7 @@ impl Watchlist {
         let embeddings: BTreeMap<_, _> =
             schema.added().filter(|field| field.has_embeddings()).filter_map(decoded).collect();
         let attributes = values::filterable(stored, values);
-        let of = |(entry, query): &(SubscriptionEntry, Vec<f32>)| {
+        let of = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
             let (wanted, field) = (entry.subscription.as_ref()?, schema.get(entry.field_id)?);
             // As in a search, words are only compared with whole pictures.
             let fields = [Some(field), field.regions_field().filter(|_| wanted.text.is_empty())];
@@ -97,10 +100,14 @@ impl Watchlist {
             let signal =
                 Signal { weight: 1.0, baseline: entry.baseline, inputs: vec![fusion::whole(0), fusion::of_regions(1)] };
             let best = fusion::of_signal(&signal, &scores).filter(|best| best.value >= wanted.min_score)?;
-            let is_wanted = entry.filter.as_ref().is_none_or(|filter| matches(filter, &attributes));
+            let is_wanted = filter.as_ref().is_none_or(|filter| matches(filter, &attributes));
             is_wanted.then_some(SubscriptionMatch { subscription_id: entry.id, score: best.value, r#box: best.place })
         };
-        self.entries.iter().filter_map(of).collect()
+        let query = |entry: &SubscriptionEntry| {
+            (from_bytes(&entry.embedding).unwrap_or_default(), filter::decode(&entry.filter))
+        };
+        let queries = self.queries.get_or_init(|| self.entries.iter().map(query).collect());
+        self.entries.iter().zip(queries).filter_map(of).collect()
     }
 }
 
@@ -116,8 +123,7 @@ impl Node {
         let watchlist = known.entry(uid).or_default();
         // Subscriptions never change, and their ids are not reused.
         if (watchlist.last_id, watchlist.entries.len()) != (last_id, entries.len()) {
-            let decoded = |entry: &SubscriptionEntry| (entry.clone(), from_bytes(&entry.embedding).unwrap_or_default());
-            *watchlist = Arc::new(Watchlist { last_id, entries: entries.iter().map(decoded).collect() });
+            *watchlist = Arc::new(Watchlist { last_id, entries: entries.to_vec(), queries: OnceLock::new() });
         }
         Ok(watchlist.clone())
     }

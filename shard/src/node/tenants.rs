@@ -24,6 +24,13 @@ const INTERVAL: (Duration, Duration) = (Duration::from_millis(100), Duration::fr
 const REST: u32 = 50;
 
 impl Node {
+    /// Runs a short piece of a request's work on a thread that may block. A client gets only a few of these threads: the Raft groups
+    /// need them, too.
+    pub(crate) async fn compute<T: Send + 'static>(&self, client: u64, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let turn = self.computations.acquire(client, 1).await;
+        blocking(move || (work(), turn)).await.0
+    }
+
     /// Proposes a client's change of the metadata, unless it would be refused or exceed a quota. Clients take turns, and one change
     /// ends before the next is checked, so that the quotas are exact.
     pub(crate) async fn propose_for_client(

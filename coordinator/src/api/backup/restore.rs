@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_SUBSCRIPTIONS;
+use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::schema;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
@@ -52,10 +52,20 @@ pub(crate) async fn collection(
     if !wanted.entry.embedding_field.is_empty() {
         wanted.vector("metadata.collection.embedding_field", &wanted.entry.embedding_field)?;
     }
-    let restored = |(i, one): (usize, &pb::BackupSubscription)| {
-        manage::restored(&format!("metadata.subscriptions[{i}].definition"), &one.definition, &wanted)
+    let bytes = subscriptions.iter().map(|one| one.definition.len()).sum();
+    // Ids, which the limit of a new subscription does not count, take the rest.
+    validate::bytes_at_most(
+        "metadata.subscriptions",
+        bytes,
+        "subscription bytes",
+        MAX_SUBSCRIPTION_BYTES + (64 << 10),
+    )?;
+    let own = wanted.clone();
+    let restored = move |(i, one): (usize, &pb::BackupSubscription)| {
+        manage::restored(&format!("metadata.subscriptions[{i}].definition"), &one.definition, &own)
     };
-    let subscriptions = subscriptions.iter().enumerate().map(restored).collect::<Result<_, _>>()?;
+    let subscriptions =
+        context.compute(move || subscriptions.iter().enumerate().map(restored).collect::<Result<_, _>>()).await??;
 
     let restore = node::RestoreCollection { collection: Some(wanted.entry.clone()), subscriptions };
     let done = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
@@ -106,9 +116,13 @@ pub(crate) async fn images(
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
     let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
-    let (cluster, deadline, limits) = (context.cluster(), context.deadline, &context.coordinator.limits);
-    let checked = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &collection, limits);
-    let records = request.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()?;
+    let (cluster, deadline, limits) = (context.cluster(), context.deadline, context.coordinator.limits);
+    let (sent, into) = (request.clone(), collection.clone());
+    let check = move || {
+        let checked = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &into, &limits);
+        sent.images.iter().enumerate().map(checked).collect::<Result<Vec<_>, _>>()
+    };
+    let records = context.compute(check).await??;
     let (collection, records) = (&collection, &records);
     let send = |map: Arc<ClusterMap>| async move {
         let writes = by_group(&map, records.clone(), |record| &record.id).into_iter().map(|(group, records)| {

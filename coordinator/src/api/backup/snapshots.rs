@@ -75,7 +75,11 @@ async fn try_begin(
         return Err(ApiError::field("group_ids", format!("names group {unknown}, which does not exist")));
     }
     // From before the snapshots: a field that is ready by these metadata is complete in them.
+    // They have the subscriptions of all tenants, so a client reads them once at a time.
+    let turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
     let metadata = context.cluster().read_metadata(uid, context.deadline).await?.metadata.unwrap_or_default();
+    context.reserve(&metadata)?;
+    drop(turn);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
     let collection = map.pinned_collection(uid).ok_or_else(gone)?;
     let groups = before.groups.keys().copied().filter(|id| wanted.is_empty() || wanted.contains(id));

@@ -35,7 +35,7 @@ pub(crate) async fn propose(
         return send(context, request, command, false).await;
     }
     // Weights are only stored for a command that will be accepted, which another one of the same client could still change.
-    let _turn = context.coordinator.new_projections.acquire(context.client.0, 1).await;
+    let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
     match send(context, request, command.clone(), true).await? {
         Ok(Done { first_command: None, .. }) => {}
         refused_or_repeated => return Ok(refused_or_repeated),

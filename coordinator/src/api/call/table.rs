@@ -199,7 +199,8 @@ impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
 
     /// Adds a REST route with code of its own.
     pub(crate) fn route(self, method: Method, path: &'static str, endpoint: Endpoint) -> Self {
-        self.table.routes.push(Route::new::<Req>(method, path, self.rpc, endpoint));
+        let is_read = self.table.rows.last().is_some_and(|row| row.rpc.is_read);
+        self.table.routes.push(Route::new::<Req>(method, path, self.rpc, is_read, endpoint));
         self
     }
 

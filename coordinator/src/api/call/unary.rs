@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::{Request, Response};
 
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, Scope};
+use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, RequestMemory, Scope};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
@@ -53,7 +53,9 @@ where
         Ok(()) => context.deadline.run(rpc, handler(context.clone(), message)).await.and_then(|answer| answer),
         Err(denied) => Err(denied),
     };
-    let answer = answer.and_then(check_size).map_err(|error| time.explain(error));
+    let answer = answer
+        .and_then(|answer| check_size(answer, is_read.then_some(&context.memory)))
+        .map_err(|error| time.explain(error));
     log(rpc, begun.elapsed(), answer.as_ref().err());
     event.outcome = answer.as_ref().err().map_or("OK", |e| e.reason.name());
     count_request(context.caller.tenant.as_deref(), event.outcome);
@@ -88,11 +90,11 @@ where
     }
 }
 
-/// Refuses an answer that is too large for gRPC: the caller must ask for less.
-fn check_size<Res: Message>(answer: Res) -> Result<Res, ApiError> {
+/// Refuses an answer that is too large for gRPC: the caller must ask for less. That of a read is charged to its `memory`.
+fn check_size<Res: Message>(answer: Res, memory: Option<&RequestMemory>) -> Result<Res, ApiError> {
     let (bytes, limit) = (answer.encoded_len(), MAX_MESSAGE_BYTES);
     if bytes <= limit {
-        return Ok(answer);
+        return memory.map_or(Ok(()), |memory| memory.reserve_answer(bytes)).map(|()| answer);
     }
     let text = format!("the answer has {bytes} bytes, and a message can have {limit}: ask for less at once");
     Err(ApiError::new(Reason::MessageTooLarge, text).with_limit("message bytes", limit))

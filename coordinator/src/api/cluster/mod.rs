@@ -15,7 +15,7 @@ pub(crate) async fn cluster_status(
     _: pb::GetClusterStatusRequest,
 ) -> Result<pb::GetClusterStatusResponse, ApiError> {
     let map = context.cluster().map().await?;
-    let answers = status::ask_nodes(context.cluster(), &map).await;
+    let answers = status::ask_nodes(context.cluster(), &map, None).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,

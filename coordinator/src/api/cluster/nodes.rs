@@ -160,7 +160,7 @@ pub(crate) async fn list_moves(
         _ => return Err(ApiError::field("page_token", "is not from an earlier page of this list")),
     };
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let answers = status::ask_nodes(context.cluster(), &map).await;
+    let answers = status::ask_nodes(context.cluster(), &map, None).await;
     let now = SystemTime::now();
     let slot_moves = if after.is_none() { moves::slot_moves(&map, &answers, now) } else { Vec::new() };
     let all = moves::moves(&map, &answers, now);

@@ -19,12 +19,12 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The answers of the reachable nodes.
 pub(crate) type NodeAnswers = BTreeMap<NodeId, GetNodeStatusResponse>;
 
-/// Asks every node at once.
-pub(crate) async fn ask_nodes(cluster: &ClusterCache, map: &ClusterMap) -> NodeAnswers {
+/// Asks every node at once: for its whole status, or for the counts of one collection.
+pub(crate) async fn ask_nodes(cluster: &ClusterCache, map: &ClusterMap, collection_uid: Option<u64>) -> NodeAnswers {
     let deadline = Deadline::after(NODE_TIMEOUT);
     let asked = map.nodes.iter().map(|(&id, node)| async move {
         let client = cluster.nodes.get(&node.address).ok()?;
-        Some((id, client.call(deadline, GetNodeStatusRequest {}).await.ok()?))
+        Some((id, client.call(deadline, GetNodeStatusRequest { collection_uid }).await.ok()?))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }

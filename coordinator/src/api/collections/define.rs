@@ -24,6 +24,7 @@ impl Means {
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let (map, mut sources) = (context.cluster().fresh_map(context.deadline).await?, Vec::new());
         if fields.iter().any(|field| !field.source.is_empty()) {
+            let _turn = context.coordinator.transfers.acquire(context.client.0, 1).await;
             sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
         }
         Ok(Self { map, sources })

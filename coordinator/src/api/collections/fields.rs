@@ -2,8 +2,9 @@
 
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::filter::exists;
+use omma_common::filter::{decode, exists};
 use omma_common::schema::FieldView;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
@@ -69,7 +70,10 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     let map = context.cluster().fresh_map(context.deadline).await?;
     let filtered = map.collection(&name).filter(|known| known.schema().named(&field).is_some_and(FieldView::is_scalar));
     let watched = filtered.into_iter().flat_map(|known| map.subscriptions(known.entry.uid));
-    if watched.flat_map(|entry| &entry.filter).any(|own| filter::find_attribute(own, |one| one == field).is_some()) {
+    let (filters, wanted) = (Vec::from_iter(watched.map(|entry| entry.filter.clone())), field.clone());
+    let names_it =
+        move |own: &Bytes| decode(own).and_then(|own| filter::find_attribute(&own, |one| one == wanted)).is_some();
+    if context.compute(move || filters.iter().any(names_it)).await? {
         return Err(refused(node::MetadataRefusal::FieldNeeded, &name));
     }
     let dropped =

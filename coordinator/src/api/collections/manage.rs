@@ -77,7 +77,7 @@ pub(crate) async fn get(
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.collection(&request.collection).ok_or_else(|| unknown_collection(&request.collection))?;
     context.caller.authorise_collection(&collection.entry.name, &request.collection)?;
-    let nodes = status::ask_nodes(context.cluster(), &map).await;
+    let nodes = status::ask_nodes(context.cluster(), &map, Some(collection.entry.uid)).await;
     let leader = |group| context.cluster().leaders.borrow().of(group).node_id;
     let collection = status::with_content(collection.entry.clone(), &map, &nodes, leader)?;
     Ok(pb::GetCollectionResponse { collection: Some(collection) })

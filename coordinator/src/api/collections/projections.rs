@@ -19,8 +19,8 @@ pub(crate) async fn get(
     validate::collection_name("field", &request.field)?;
     let projection = collection.field("field", &request.field)?.projection.clone();
     let projection = projection.ok_or_else(|| ApiError::field("field", "is no projection"))?;
-    let request = node::ReadProjectionRequest { projection: Some(projection.clone()) };
+    context.memory.reserve(projection.size_bytes as usize)?;
+    let request = node::ReadProjectionRequest { projection: Some(projection.clone()), client: context.client.0 };
     let read = any_node::ask(&context, "read the projection", request, |_, answer| Ok(answer)).await?;
-    context.reserve(&read)?;
     Ok(pb::GetProjectionResponse { projection: Some(pb::Projection { weights: read.weights, ..projection }) })
 }

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use futures::future::try_join_all;
 use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::{ApiError, Reason};
-use omma_common::filter::all_of;
+use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
 use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::vector;
@@ -36,6 +36,8 @@ const USUAL_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
 const ALIKE: f32 = 0.5;
 /// Each put evaluates the filters of all subscriptions that it resembles.
 const MAX_FILTER_BYTES: usize = 4 << 10;
+/// Memory of a decoded filter for each byte of its encoding.
+const DECODED_BYTES: usize = 16;
 /// A subscription has an embedding, a text, and its filter twice.
 const MAX_DEFINITION_BYTES: usize = 64 << 10;
 
@@ -46,7 +48,7 @@ pub(crate) async fn create(
 ) -> Result<pb::CreateSubscriptionResponse, ApiError> {
     let identity = identity(&context, &*request, &request.request_id)?;
     let entry = Box::pin(entry(&context, &collection, &request)).await?;
-    let mut created = entry.subscription.clone().unwrap_or_default();
+    let mut created = shown(&entry);
     let done = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
     let first = done.map_err(|refusal| error(refusal, &collection, &request.subscription))?.first_command;
     if let Some(Command::CreateSubscription(SubscriptionEntry { subscription: Some(first), .. })) = first {
@@ -105,10 +107,11 @@ async fn entry(
         image_id: request.image_id.clone(),
         field: field.name.clone(),
         min_score: threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0),
-        filter: request.filter.clone().filter(|_| plan.query.filter.is_some()),
+        filter: None,
         retention: Some(prost_types::Duration { seconds, nanos: 0 }),
         create_time: Some(SystemTime::now().into()),
     };
+    let encoded = |filter: Option<pb::Filter>| filter.unwrap_or_default().encode_to_vec().into();
     Ok(SubscriptionEntry {
         id: 0,
         collection_uid: collection.entry.uid,
@@ -116,8 +119,14 @@ async fn entry(
         field_id: field.id,
         embedding: embedding.clone(),
         baseline: signal.baseline,
-        filter: plan.query.filter.iter().chain(plan.boost()).cloned().reduce(|a, b| all_of([a, b])),
+        filter: encoded(plan.query.filter.iter().chain(plan.boost()).cloned().reduce(|a, b| all_of([a, b]))),
+        given_filter: encoded(request.filter.clone().filter(|_| plan.query.filter.is_some())),
     })
+}
+
+fn shown(entry: &SubscriptionEntry) -> pb::Subscription {
+    let own = entry.subscription.clone().unwrap_or_default();
+    pb::Subscription { filter: own.filter.or_else(|| decode(&entry.given_filter)), ..own }
 }
 
 /// The path of the [`query`] in errors.
@@ -177,8 +186,9 @@ pub(crate) async fn list(
     _: Arc<pb::ListSubscriptionsRequest>,
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let subscriptions =
-        map.subscriptions(collection.entry.uid).filter_map(|entry| entry.subscription.clone()).collect();
+    let uid = collection.entry.uid;
+    context.memory.reserve(map.subscriptions(uid).map(|entry| DECODED_BYTES * entry.given_filter.len()).sum())?;
+    let subscriptions = context.compute(move || map.subscriptions(uid).map(shown).collect()).await?;
     Ok(pb::ListSubscriptionsResponse { subscriptions })
 }
 
@@ -253,13 +263,18 @@ pub(crate) async fn announce(context: &Context, collection: &Collection, subscri
 pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -> Result<SubscriptionEntry, ApiError> {
     validate::bytes_at_most(path, definition.len(), "subscription bytes", MAX_DEFINITION_BYTES)?;
     let unreadable = || ApiError::field(path, "is not that of a subscription of this collection");
-    let entry = SubscriptionEntry::decode(definition).map_err(|_| unreadable())?;
-    let own = entry.subscription.as_ref().ok_or_else(unreadable)?;
+    let mut entry = SubscriptionEntry::decode(definition).map_err(|_| unreadable())?;
+    let own = entry.subscription.as_mut().ok_or_else(unreadable)?;
+    entry.given_filter = own.filter.take().map_or(entry.given_filter, |given| given.encode_to_vec().into());
+    validate::bytes_at_most(path, entry.given_filter.len(), "subscription filter bytes", MAX_FILTER_BYTES)?;
+    let [given, parsed] = [&entry.given_filter, &entry.filter].map(|encoded| decode(encoded));
+    filter::read(path, given.as_ref())?;
     validate::collection_name(path, &own.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| unreadable())?;
     validate::embedding(path, &mut embedding, collection.vector(path, &own.field)?)?;
     let is_valid = RETENTION_SECONDS.contains(&own.retention.unwrap_or_default().seconds)
         && [own.min_score, entry.baseline].iter().all(|score| score.is_finite())
-        && filter::read(path, entry.filter.as_ref())? == entry.filter;
+        && parsed.is_none() == entry.filter.is_empty()
+        && filter::read(path, parsed.as_ref())? == parsed;
     if is_valid { Ok(entry) } else { Err(unreadable()) }
 }

@@ -9,7 +9,7 @@ use omma_index::dot;
 use omma_proto::v1::Projection;
 
 use super::deriver::{Deriver, Draft, Input, Source};
-use crate::node::{Node, blocking};
+use crate::node::Node;
 
 pub(super) const SOURCE: Source = Source { name: source::PROJECTION, addable: None, deriver: Some(&Projector) };
 
@@ -25,14 +25,21 @@ impl Deriver for Projector {
         let unfit = |problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}"));
         let input =
             Embeddings::from_value(&image.values.get(&field.base().id).cloned().unwrap_or_default()).map_err(unfit)?;
-        Ok(project(image.node, &field.projection.clone().unwrap_or_default(), input).await?.to_value())
+        Ok(project(image.node, image.flow.client, &field.projection.clone().unwrap_or_default(), input)
+            .await?
+            .to_value())
     }
 }
 
 /// Projects embeddings, and keeps their boxes.
-pub(crate) async fn project(node: &Node, projection: &Projection, input: Embeddings) -> Result<Embeddings, ApiError> {
+pub(crate) async fn project(
+    node: &Node,
+    client: u64,
+    projection: &Projection,
+    input: Embeddings,
+) -> Result<Embeddings, ApiError> {
     let weights = node.models.projections.get(projection).await?;
-    let projected = blocking(move || {
+    let projected = node.compute(client, move || {
         let parts = input.parts.iter().map(|(place, numbers)| Some((*place, apply(&weights, numbers)?)));
         Some(Embeddings { whole: apply(&weights, &input.whole)?, parts: parts.collect::<Option<_>>()? })
     });

@@ -12,7 +12,6 @@ use omma_proto::attributes::float;
 use omma_proto::v1::FieldKind;
 
 use super::deriver::{Deriver, Draft, Input, Source};
-use crate::runtime::blocking;
 
 pub(super) const SOURCE: Source = Source {
     name: "sharpness",
@@ -34,7 +33,7 @@ impl Deriver for Sharpness {
 
     async fn derive(&self, _: FieldView<'_>, image: &Draft<'_>) -> Result<Bytes, ApiError> {
         let pixels = image.pixels().await?;
-        Ok(values::of_scalar(&float(blocking(move || sharpness(&pixels)).await)))
+        Ok(values::of_scalar(&float(image.node.compute(image.flow.client, move || sharpness(&pixels)).await)))
     }
 }
 

@@ -165,6 +165,7 @@ fn a_background_job_follows_until_its_vector_and_its_model_are_dropped() {
     assert_eq!(c.0.collections[0].collection.as_ref().unwrap().fields[1].state(), FieldState::Ready);
     c.drop("new").unwrap();
     assert_eq!((c.stand(job), c.0.models.len()), ((JobState::Cancelled, "old"), 2));
+    c.run(Command::DeleteModel(omma_proto::internal::v1::DeleteModel { name: "new".into() })).unwrap();
     assert_eq!(c.add(true), Err(MetadataRefusal::ModelNotFound));
 }
 
@@ -178,7 +179,7 @@ fn jobs_are_bounded_and_go_with_their_collection() {
     for _ in 0..KEPT_JOBS + 10 {
         let job = c.delete().unwrap();
         c.finish(job, (0, 4095), 0);
-        assert_eq!(c.job(job).work, Some(Work::DeleteMatching(Filter::default())));
+        assert_eq!(c.job(job).work, Some(Work::DeleteMatching(Bytes::new())));
     }
     assert_eq!(c.0.jobs.len(), KEPT_JOBS);
     assert_eq!(c.job(quiet).state(), JobState::Done, "a busy tenant only displaces its own");
