@@ -13,6 +13,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
 use omma_proto::internal::v1::{EventCursor, ListGroupEventsRequest, SubscriptionKey};
 use omma_proto::v1 as pb;
+use tokio::sync::watch;
 use tonic::codegen::http::HeaderMap;
 use tonic::{Request, Response, Status};
 use tower::service_fn;
@@ -129,33 +130,69 @@ async fn follow(
     let request = request.map(|pb::FollowEventsRequest { collection, subscription, cursor, only_new }| {
         pb::ListEventsRequest { collection, subscription, cursor, only_new, ..Default::default() }
     });
-    let waiting = pb::ListEventsRequest { wait: HEARTBEAT.try_into().ok(), ..request.get_ref().clone() };
+    let asked = request.get_ref().clone();
     let handler = |context, message| unary::in_collection(context, message, SCOPE, list);
     let first = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();
-    let later = stream::try_unfold(first.cursor.clone(), move |cursor| {
-        let page = next_page(context.for_step(), headers.clone(), pb::ListEventsRequest { cursor, ..waiting.clone() });
-        async move { page.await.map(|page| Some((page.clone(), page.cursor))) }
-    });
+    let EventCursor { collection_uid, subscription_id, .. } = page::read_cursor(&first.cursor)?.unwrap_or_default();
+    let mut news = context.coordinator.events.watch(SubscriptionKey { collection_uid, subscription_id });
+    news.mark_changed();
+    let request = pb::ListEventsRequest { cursor: first.cursor.clone(), ..asked };
+    let later =
+        stream::try_unfold(Follower { context, headers, request, collection_uid, news }, |mut follower| async move {
+            follower.next_page().await.map(|page| Some((page, follower)))
+        });
     let message =
         |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
     Ok(Response::new(stream::iter([Ok(first)]).chain(later).map_ok(message).map_err(Status::from).boxed()))
 }
 
-/// A stream may last for days: longer than its caller's credentials, which are in the `headers`.
-async fn next_page(
-    mut context: Context,
+/// A stream after its first page.
+struct Follower {
+    context: Context,
+    /// A stream may last for days: longer than its caller's credentials, which are in these.
     headers: HeaderMap,
+    /// With the latest cursor.
     request: pb::ListEventsRequest,
-) -> Result<pb::ListEventsResponse, ApiError> {
-    if context.coordinator.shutdown.has_begun() {
-        return Err(ApiError::new(Reason::ShuttingDown, "this coordinator stops: call again with the last cursor"));
+    collection_uid: u64,
+    news: watch::Receiver<()>,
+}
+
+impl Follower {
+    /// The next events, or after a [`HEARTBEAT`] none. Without news it asks no shard group.
+    async fn next_page(&mut self) -> Result<pb::ListEventsResponse, ApiError> {
+        let heartbeat = tokio::time::Instant::now() + HEARTBEAT;
+        loop {
+            let has_news = tokio::select! {
+                biased;
+                () = self.context.coordinator.shutdown.clone().begun() => {
+                    return Err(ApiError::new(Reason::ShuttingDown, "this coordinator stops: call again with the last cursor"));
+                }
+                () = tokio::time::sleep_until(heartbeat) => false,
+                _ = self.news.changed() => true,
+            };
+            let context = self.renewed_context()?;
+            if !has_news && context.collection(SCOPE(&self.request)).await?.entry.uid == self.collection_uid {
+                return Ok(pb::ListEventsResponse { cursor: self.request.cursor.clone(), ..Default::default() });
+            }
+            let page = unary::in_collection(context, self.request.clone(), SCOPE, list).await?;
+            self.request.cursor.clone_from(&page.cursor);
+            if page.missed || !page.events.is_empty() {
+                // Further pages may be waiting.
+                self.news.mark_changed();
+                return Ok(page);
+            }
+        }
     }
-    if context.coordinator.access.requires_credentials() {
-        context.caller = context.coordinator.access.caller(&headers)?;
-        context.caller.check_role(Role::Read)?;
+
+    fn renewed_context(&self) -> Result<Context, ApiError> {
+        let mut context = self.context.for_step();
+        if context.coordinator.access.requires_credentials() {
+            context.caller = context.coordinator.access.caller(&self.headers)?;
+            context.caller.check_role(Role::Read)?;
+        }
+        context.deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));
+        Ok(context)
     }
-    context.deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));
-    unary::in_collection(context, request, SCOPE, list).await
 }
 
 /// Adds the stream of events, which checks its rights again and again.
