@@ -31,7 +31,7 @@ pub(crate) struct Coordinator {
     pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
     pub(crate) clients: Arc<ClientLimits>,
-    /// A request that learns takes a core for seconds, and hundreds of megabytes. So clients take turns.
+    /// A request that learns takes a core for seconds, and hundreds of megabytes. So two learn at once, one for each client.
     pub(crate) learning: FairSemaphore,
     /// A client sends weights to the nodes, or reads the whole metadata, for one request at a time.
     pub(crate) transfers: ClientSemaphores,
@@ -49,7 +49,7 @@ impl Coordinator {
             events: EventPoll::default(),
             limits,
             clients: ClientLimits::new(&limits),
-            learning: FairSemaphore::new(1, MAX_WAITING_TO_LEARN),
+            learning: FairSemaphore::new(2, MAX_WAITING_TO_LEARN),
             transfers: ClientSemaphores::new(1),
             shutdown,
             access,
@@ -181,10 +181,4 @@ fn find<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>
         Scope::Pinned(_, uid) => map.pinned_collection(uid),
         _ => map.collection(scope.collection()),
     }
-}
-
-/// Runs a long computation off the async workers.
-pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
-    let failed = |error| ApiError::new(Reason::Internal, format!("a computation has failed: {error}"));
-    tokio::task::spawn_blocking(work).await.map_err(failed)
 }

@@ -17,7 +17,6 @@ use super::planner::boxed;
 use super::stages::{Diversify, HubsLast};
 use super::terms::{self, Term};
 use super::{Options, Plan, execute};
-use crate::context::compute;
 use crate::reads::get;
 use crate::router::GroupReader;
 use crate::search::planner::one_of_each_group;
@@ -51,7 +50,7 @@ pub(crate) async fn recommend(
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
     let clustered = Arc::clone(&likes);
-    let (interests, aims) = compute(move || interests(&clustered, &dislikes, k, calibration)).await?;
+    let (interests, aims) = reader.context.compute(move || interests(&clustered, &dislikes, k, calibration)).await?;
     let plan = |(embedding, scale): Aim| {
         let query = GroupQuery {
             filter: filter.clone(),
@@ -176,5 +175,5 @@ async fn explained(
         let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);
         pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }
     };
-    compute(move || hits.into_iter().map(explain).collect()).await
+    reader.context.compute(move || hits.into_iter().map(explain).collect()).await
 }

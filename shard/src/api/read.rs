@@ -58,7 +58,9 @@ impl ShardApi {
         let permit = deadline.run("waiting for other reads", self.node.reads.acquire(client)).instrument(span).await?;
         let Some(permit) = permit else {
             REFUSED.with(&["reads"]).inc();
-            return Err(ApiError::new(Reason::Overloaded, "too many reads are waiting: try again later"));
+            let (_, most) = self.node.reads.waiting();
+            let text = format!("this client has its share of the {most} reads that may wait: send fewer at once");
+            return Err(ApiError::new(Reason::Overloaded, text).with_limit("waiting reads", most));
         };
         Ok(GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit })
     }

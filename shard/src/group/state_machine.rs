@@ -48,7 +48,7 @@ pub enum StateError {
     )]
     BackupExpired,
     /// Too many backups of the group are running.
-    #[error("{0} backups of this group are already running: try again in two minutes")]
+    #[error("this tenant has its share of the {0} backups that a group runs at once: try again in two minutes")]
     TooManyBackups(usize),
     /// The cluster has a feature level that this version does not know.
     #[error(

@@ -123,9 +123,10 @@ pub(crate) fn refusal(why: ImageRefusal, uid: u64) -> ApiError {
             Reason::InvalidEmbedding,
             format!("collection {uid} has embeddings of another dimension; refresh the collection"),
         ),
-        ImageRefusal::RequestIdReused => {
-            ApiError::field("request_id", "was used before, for another write: use a new one for each write")
-        }
+        ImageRefusal::RequestIdReused => ApiError::field(
+            "request_id",
+            "was used before, for another write or in a collection that is deleted now: use a new one for each write",
+        ),
         ImageRefusal::StaleSchema => {
             ApiError::new(Reason::SchemaChanged, format!("collection {uid} has got another field just now: try again"))
         }

@@ -9,7 +9,7 @@ use omma_proto::v1::new_image::Content;
 use prost::{Message, Name};
 
 use crate::cluster_map::Collection;
-use crate::context::{Context, compute};
+use crate::context::Context;
 use crate::validate;
 
 /// The caller's request id, or a new one, so that our retries are safe.
@@ -53,7 +53,7 @@ impl WriteId {
             return Ok(Self { intents: images.iter().map(intent).collect(), ..write });
         }
         let images = images.to_vec();
-        Ok(Self { intents: compute(move || images.iter().map(intent).collect()).await?, ..write })
+        Ok(Self { intents: context.compute(move || images.iter().map(intent).collect()).await?, ..write })
     }
 
     /// The header of the write's request to `group`.

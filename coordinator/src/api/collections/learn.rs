@@ -13,7 +13,7 @@ use super::fields;
 use crate::api::call::request_id::identity;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
-use crate::context::{Context, compute};
+use crate::context::Context;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 use crate::validate;
@@ -45,7 +45,9 @@ pub(crate) async fn learn(
     let (classes, mut answer) = Box::pin(labels::read(reader, input, &request)).await?;
     let all_classes = request.all_classes;
     // The computation keeps the turn, even if its caller gives up.
-    let (learned, _) = compute(move || (omma_learn::learn(&classes, all_classes), turn)).await?;
+    let learning = tokio::task::spawn_blocking(move || (omma_learn::learn(&classes, all_classes), turn));
+    let (learned, _) =
+        learning.await.map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
     answer.evaluations = learned.evaluations.iter().map(evaluation).collect();
     answer.set_method(method(learned.chosen.as_ref().and_then(|chosen| chosen.trial.method)));
     if let Some(chosen) = learned.chosen.filter(|_| !request.dry_run) {

@@ -5,7 +5,6 @@ use omma_common::limits::MAX_K;
 use omma_common::schema::FieldView;
 use omma_proto::internal::v1::GroupHit;
 
-use crate::context::compute;
 use crate::reads::get;
 use crate::router::GroupReader;
 use crate::search::plan::{Ranking, Stage};
@@ -45,7 +44,7 @@ impl Stage for Diversify {
         let worth = |hit: &GroupHit| if ranking.verified.contains(&hit.id) { 1.0 } else { hit.score };
         let (worths, k, diversity) =
             (Vec::from_iter(ranking.hits.iter().take(ids.len()).map(worth)), self.k, self.diversity);
-        let chosen = compute(move || omma_learn::diverse(&worths, &embeddings, k, diversity)).await?;
+        let chosen = reader.context.compute(move || omma_learn::diverse(&worths, &embeddings, k, diversity)).await?;
         ranking.hits = chosen.into_iter().map(|at| std::mem::take(&mut ranking.hits[at])).collect();
         Ok(())
     }

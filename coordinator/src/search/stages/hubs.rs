@@ -2,7 +2,6 @@
 
 use omma_common::error::ApiError;
 
-use crate::context::compute;
 use crate::reads::get;
 use crate::router::GroupReader;
 use crate::search::plan::{Ranking, Stage};
@@ -29,7 +28,7 @@ impl Stage for HubsLast {
         let known = get::embeddings(reader, field, &ids).await?;
         // The others were deleted meanwhile.
         let mut best = Vec::from_iter(ranking.hits.drain(..ids.len()).filter(|hit| known.contains_key(&hit.id)));
-        let reordered = compute(move || {
+        let reordered = reader.context.compute(move || {
             let (scores, embeddings): (Vec<_>, Vec<_>) =
                 best.iter().map(|hit| (hit.score, &known[&hit.id][..])).unzip();
             Vec::from_iter(
