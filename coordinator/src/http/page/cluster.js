@@ -148,8 +148,7 @@ export class ClusterView {
     const short = shortNames(nodes.map(({ address }) => address));
     const names = new Map(nodes.map((node, i) => [node.node_id, short[i]]));
     const { title, text, well } = health(status, names);
-    if (well && jobs?.some(({ state }) => state === 'failed')) this.#say('A job has failed', text, false);
-    else this.#say(title, text, well);
+    this.#say(title, text, well);
     const answer = nodes.filter(({ reachable }) => reachable).length;
     $('span', this.link).textContent = answer === nodes.length ? plural(nodes.length, 'node') : `${answer} of ${nodes.length} nodes`;
     this.link.title = title;
