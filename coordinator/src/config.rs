@@ -228,8 +228,21 @@ mod tests {
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
         const SIZES: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
-        const COUNTS: [&str; 7] =
-            ["REQUESTS", "CONNECTIONS", "IMAGES", "QUERIES", "ATTRIBUTES", "STRINGS", "COLLECTIONS"];
+        const COUNTS: [&str; 13] = [
+            "REQUESTS",
+            "CONNECTIONS",
+            "IMAGES",
+            "QUERIES",
+            "ATTRIBUTES",
+            "STRINGS",
+            "COLLECTIONS",
+            "ALIASES",
+            "JOBS",
+            "DELETIONS",
+            "FIELDS",
+            "PROJECTIONS",
+            "SUBSCRIPTIONS",
+        ];
         let (table, mut limits) = (include_str!("../../SECURITY.md"), 0);
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();

@@ -322,7 +322,7 @@ mod tests {
     /// Every limit has a unit, is on by default, and is listed in SECURITY.md.
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
-        const UNITS: [&str; 10] = [
+        const UNITS: [&str; 11] = [
             "BYTES",
             "MIB",
             "PIXELS",
@@ -333,6 +333,7 @@ mod tests {
             "CONNECTIONS",
             "HANDSHAKES",
             "PERCENT",
+            "EVENTS",
         ];
         let (table, mut limits) = (include_str!("../../SECURITY.md"), 0);
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
