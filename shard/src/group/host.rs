@@ -133,7 +133,7 @@ impl GroupHost {
             snapshot_lock: Default::default(),
             votes_from,
             caught_up: Default::default(),
-            max_election_time: self.timings.election_max * 3,
+            max_election_time: self.timings.election_max * 2,
         })))
     }
 

@@ -150,7 +150,7 @@ impl Replica {
 
     /// Call this before a shutdown. If this replica leads, the voter with the longest log takes over; among equals, the one
     /// heard from last. Only the metadata leader knows whether its graph is ready, and any leader is better than none. This
-    /// takes at most about three election timeouts. If it fails, the others elect a leader once this replica is gone.
+    /// takes at most about two election timeouts. If it fails, the others elect a leader once this replica is gone.
     pub async fn hand_over(&self) {
         let best = {
             let metrics = self.metrics();

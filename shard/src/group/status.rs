@@ -83,7 +83,7 @@ pub(super) fn group_state(group: GroupId, metrics: &RaftMetrics<Config>) -> Grou
 }
 
 impl Replica {
-    /// Whether this replica leads and has heard from a majority within three election timeouts.
+    /// Whether this replica leads and has heard from a majority within two election timeouts.
     pub fn leads(&self) -> bool {
         let metrics = self.metrics();
         let alone = metrics.membership_config.voter_ids().count() == 1;

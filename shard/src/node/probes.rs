@@ -125,7 +125,7 @@ fn raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
     let group = &*state.group.to_string();
     let mut gauge = |name, help, value: u64| out.gauge(name, help, &[("group", group)], value as f64);
     gauge("omma_raft_term", "Raft's term.", state.term);
-    let help = "1 if this replica leads its group and heard from a majority within three election timeouts.";
+    let help = "1 if this replica leads its group and heard from a majority within two election timeouts.";
     gauge("omma_raft_leader", help, u64::from(replica.leads()));
     // This is compared with the number of voters, so learners do not count.
     if state.voters.contains(&node_id) {
