@@ -67,6 +67,10 @@ impl Source<'_> {
                     self.bar.set_position(before);
                     snapshot = self.new_snapshot(snapshot.group_id).await?;
                 }
+                // Its token is of the deleted collection. Another one may have the name by now.
+                Err(CliError::Client(error)) if error.reason() == Some(Reason::CollectionNotFound) => {
+                    return self.new_snapshot(snapshot.group_id).await.and(Err(CliError::Client(error)));
+                }
                 read => return read,
             }
         }
