@@ -215,7 +215,7 @@ impl Api {
         let state = self.state(name).await?;
         let second = self.send(write, name, key).await?;
         Ok(match self.state(name).await? == state {
-            false => Some(format!("{write}: had a second effect")),
+            false => Some(format!("{write}: had a second effect after {between:?}")),
             true => (second != first).then(|| format!("{write}: answered {first:?}, and then {second:?}")),
         })
     }

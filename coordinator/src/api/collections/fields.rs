@@ -81,10 +81,8 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     let drop = node::DropField { collection: name.clone(), field, time: Some(SystemTime::now().into()) };
     let done = change(&context, &identity, &name, Command::DropField(drop)).await?;
     models::release(&context, dropped.as_slice()).await;
-    // Filters see its values until the groups know. A group that is away finds out by itself.
-    if filtered.is_some()
-        && let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid)
-    {
+    // Filters and etags see its values until the groups know. A group that is away finds out by itself.
+    if let Some(now) = context.cluster().map().await?.pinned_collection(done.collection.uid) {
         let briefly = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
         let _ = announce(&briefly, now, 0).await;
     }
