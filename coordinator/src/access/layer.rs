@@ -110,6 +110,7 @@ where
                         ApiError::new(Reason::DeadlineExceeded, "the request was not received and answered in time");
                     return Ok(time.explain(error).to_status().into_http());
                 };
+                memory.hold_fields(None);
                 Ok(hold_until_sent(answer?, memory))
             }
         }))

@@ -7,6 +7,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{ClientSemaphores, FairQuota, QuotaGuard};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
 
 use super::caller::ClientId;
 use super::refusals::{RefusalCost, RefusalThrottle};
@@ -27,8 +28,8 @@ pub(crate) struct ClientLimits {
     pub(crate) memory: Arc<FairQuota>,
     pub(crate) refusals: RefusalThrottle,
     /// See [`super::messages`]. Reads have their own, so that they do not wait for writes.
-    pub(super) fields: [ClientSemaphores; 2],
-    computations: ClientSemaphores,
+    fields: [ClientSemaphores; 2],
+    computations: Arc<ClientSemaphores>,
     delayed: Semaphore,
     /// Longest time in which a request must arrive and its answer must begin.
     pub(super) time: Duration,
@@ -42,9 +43,9 @@ impl ClientLimits {
             memory: FairQuota::new(limits.request_memory_mib << 20),
             refusals: RefusalThrottle::default(),
             fields: [FIELDS_AT_ONCE; 2].map(ClientSemaphores::new),
-            computations: ClientSemaphores::new(
+            computations: Arc::new(ClientSemaphores::new(
                 std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2) as u32),
-            ),
+            )),
             delayed: Semaphore::new(MAX_DELAYED),
             time: Duration::from_secs(limits.max_request_seconds),
             largest_message: limits.max_message_bytes,
@@ -57,9 +58,24 @@ impl ClientLimits {
         client: ClientId,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        let turn = self.computations.acquire(client.0, 1).await;
-        let failed = |error| ApiError::new(Reason::Internal, format!("a computation has failed: {error}"));
-        Ok(tokio::task::spawn_blocking(move || (work(), turn)).await.map_err(failed)?.0)
+        // In a task of its own, which ends with this future: a stream that is not polled for a while must not keep the turn.
+        let (turns, mut task) = (self.computations.clone(), JoinSet::new());
+        task.spawn(async move {
+            let turn = turns.acquire(client.0, 1).await;
+            tokio::task::spawn_blocking(move || (work(), turn).0).await
+        });
+        let done = task.join_next().await.and_then(|done| done.flatten().ok());
+        done.ok_or_else(|| ApiError::new(Reason::Internal, "a computation has failed"))
+    }
+
+    /// Waits until a client may have so many more `fields` under way.
+    pub(crate) async fn admit_fields(
+        &self,
+        client: ClientId,
+        is_read: bool,
+        fields: usize,
+    ) -> Option<OwnedSemaphorePermit> {
+        self.fields[usize::from(is_read)].acquire(client.0, fields).await
     }
 
     /// Counts a request among the concurrent ones, or fails with `OVERLOADED`: late, if the client is refused very often.
@@ -89,7 +105,7 @@ struct Reserved {
     guard: QuotaGuard,
     /// Bytes of the largest message so far. A stream's read buffer stays that large.
     message: usize,
-    /// For the fields of the latest message.
+    /// For the fields of its message, until the handler has ended.
     fields: Option<OwnedSemaphorePermit>,
 }
 
@@ -116,7 +132,11 @@ impl RequestMemory {
         self.reserve(bytes.saturating_sub(held))
     }
 
-    /// Keeps the permits for a message's fields in place of the earlier ones.
+    pub(super) fn holds_fields(&self) -> bool {
+        self.0.lock().fields.is_some()
+    }
+
+    /// Keeps the permits for a message's fields; `None` returns them.
     pub(super) fn hold_fields(&self, permits: Option<OwnedSemaphorePermit>) {
         self.0.lock().fields = permits;
     }
@@ -143,6 +163,16 @@ pub(crate) fn out_of_memory(total: usize) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn computations_that_nobody_polls_keep_no_turn() {
+        let limits = ClientLimits::new(&Limits::default());
+        let mut unpolled = Vec::from_iter((0..256).map(|_| Box::pin(limits.compute(ClientId(1), || ()))));
+        for one in &mut unpolled {
+            let _ = futures::poll!(one);
+        }
+        tokio::time::timeout(Duration::from_secs(30), limits.compute(ClientId(1), || ())).await.unwrap().unwrap();
+    }
 
     #[tokio::test]
     async fn one_client_cannot_use_all_permits_and_its_refusals_are_paced() {

@@ -10,6 +10,8 @@ use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use omma_common::error::ApiError;
 use omma_proto::codec::field_count;
+use omma_proto::v1::IngestImagesRequest;
+use prost::Name;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -69,12 +71,12 @@ impl Admission {
     }
 
     async fn wait_for_turn(&self, message: Bytes) -> Result<(), ApiError> {
-        self.memory.hold_fields(None);
         let (bytes, name) = (message.len(), self.message.clone());
         let count = move || field_count(&name, &message).unwrap_or(bytes);
         let fields = if bytes <= MIN_COUNTED_BYTES { count() } else { self.limits.compute(self.client, count).await? };
-        if fields > FEW_FIELDS {
-            self.memory.hold_fields(self.limits.fields[usize::from(self.is_read)].acquire(self.client.0, fields).await);
+        // A stream may be idle for long, so each of its writes has permits of its own.
+        if fields > FEW_FIELDS && *self.message != *IngestImagesRequest::NAME && !self.memory.holds_fields() {
+            self.memory.hold_fields(self.limits.admit_fields(self.client, self.is_read, fields).await);
         }
         Ok(())
     }
@@ -139,7 +141,8 @@ mod tests {
     #[tokio::test]
     async fn messages_with_many_fields_wait_for_those_of_their_own_client() {
         let (limits, empty_images) = (limits(), [0x12, 0].repeat(8192));
-        let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
+        // A second message does not return the permits of the first.
+        let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images, &message(0)].concat();
         let admit = |client| {
             let (body, memory) = request(&limits, client, vec![sent.clone()]);
             body.collect().now_or_never().map(|_| memory)

@@ -178,7 +178,7 @@ impl Call {
             return Ok(json_response(&answer));
         }
         let reserve = |bytes: usize| {
-            let memory = gateway.reserve(client, bytes.min(gateway.limits.memory.total() / 2));
+            let memory = gateway.reserve(client, bytes.min(gateway.limits.memory.total() / 4));
             // A write has had its effect, and a retry gets its answer.
             memory.map_err(|error| if is_read { error } else { outcome_unknown(error) })
         };

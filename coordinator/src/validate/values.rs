@@ -12,6 +12,7 @@ use omma_proto::internal::v1::{CarryOver, PutRecord, StoredField};
 use omma_proto::v1::new_image::Content;
 use omma_proto::v1::{AttributesValue, BackupImage, BackupValue, FieldKind, NewImage};
 use prost::Message;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::attributes::{attributes, of_file};
 use super::{at_most, bytes_at_most, collection_name, image_id};
@@ -87,7 +88,7 @@ pub(super) fn carry_over(
     }
     bytes_at_most(path, image.carry_over.len(), "carry-over bytes", MAX_CARRY_OVER_BYTES)?;
     let carried =
-        CarryOver::decode(&image.carry_over[..]).ok().filter(|carried| carried.collection_uid == collection.entry.uid);
+        decode_short::<CarryOver>(&image.carry_over).filter(|carried| carried.collection_uid == collection.entry.uid);
     let carried = carried.ok_or_else(|| ApiError::field(path, "is not that of an image of this collection"))?;
     if !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(path, "needs a picture"));
@@ -96,15 +97,26 @@ pub(super) fn carry_over(
     known.into_iter().try_for_each(|(field, value)| stored_value(path, field, value, limits))
 }
 
+/// Decodes a message that has few entries. Those within bytes do not count among the fields of their request.
+fn decode_short<M: Message + Default>(encoded: &[u8]) -> Option<M> {
+    let mut rest = encoded;
+    for _ in 0..4 * MAX_ATTRIBUTES {
+        if rest.is_empty() {
+            return M::decode(encoded).ok();
+        }
+        let (number, wire_type) = decode_key(&mut rest).ok()?;
+        skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok()?;
+    }
+    None
+}
+
 /// Checks that a value has the form that the kind of its field demands.
 fn stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) -> Result<(), ApiError> {
     let unreadable = || ApiError::field(path, format!("is no value of the field {:?}", field.name));
     bytes_at_most(path, value.len(), "value bytes", MAX_BYTES)?;
     match field.kind() {
         FieldKind::Vector | FieldKind::MultiVector => embeddings(path, field, value),
-        FieldKind::Attributes => {
-            of_attributes(path, field, &AttributesValue::decode(value.clone()).map_err(|_| unreadable())?, limits)
-        }
+        FieldKind::Attributes => of_attributes(path, field, &decode_short(value).ok_or_else(unreadable)?, limits),
         FieldKind::Number | FieldKind::Keywords => {
             bytes_at_most(path, value.len(), "attribute bytes", MAX_ATTRIBUTE_BYTES)?;
             values::fits(&StoredField { kind: field.kind, ..Default::default() }, value)

@@ -28,7 +28,7 @@ impl Node {
     /// need them, too.
     pub(crate) async fn compute<T: Send + 'static>(&self, client: u64, work: impl FnOnce() -> T + Send + 'static) -> T {
         let turn = self.computations.acquire(client, 1).await;
-        blocking(move || (work(), turn)).await.0
+        blocking(move || (work(), turn).0).await
     }
 
     /// Proposes a client's change of the metadata, unless it would be refused or exceed a quota. Clients take turns, and one change

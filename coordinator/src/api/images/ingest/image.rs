@@ -63,6 +63,7 @@ pub(super) async fn write_image(
         }
         let write = WriteId::of_put(context, &destination.name, &message.request_id, message.image.as_slice()).await?;
         let image = message.image.as_ref().ok_or_else(|| ApiError::field("image", "must be set"))?;
+        let _turn = context.coordinator.clients.admit_fields(context.client, false, weight(image)).await;
         let mut collection = destination.collection(context).await?;
         let mut put = loop {
             match put_into(context, &collection, image.clone(), &write).await {
@@ -77,6 +78,17 @@ pub(super) async fn write_image(
         Ok::<_, ApiError>((put, collection.entry.uid))
     };
     deadline.run("the write of an image", put).await.and_then(|put| put)
+}
+
+/// What the write of one image costs, in fields of a request. So a client has at most 256 under way, in all its streams.
+fn weight(image: &pb::NewImage) -> usize {
+    const OF_CALL: usize = 512;
+    const OF_VALUE: usize = 8;
+    let values = image.attributes.values().map(|value| match &value.kind {
+        Some(pb::attribute_value::Kind::StringListValue(list)) => list.values.len(),
+        _ => 1,
+    });
+    OF_CALL + OF_VALUE * values.sum::<usize>()
 }
 
 /// Builds the answer for the client.
