@@ -42,7 +42,7 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
     let whole = EmbeddingsValue { whole: to_bytes(&embedding), ..Default::default() }.encode_to_vec();
     let values = [("clip", whole), ("omma.thumbnail", jpeg(&scene(1), 90)?[..20].to_vec())];
     let values = values.map(|(field, value)| BackupValue { field: field.into(), value: value.into() }).into();
-    let broken = BackupImage { id: "broken".into(), content_digest: vec![1; 32].into(), values, create_time: None };
+    let broken = BackupImage { id: "broken".into(), content_digest: vec![1; 32], values, create_time: None };
     omma.restore_images(&collection, vec![broken]).await?;
     client.store("damaged", vec![pairs(1)?.remove(1), vector_image("bare", embedding)], PATIENCE).await?;
     let backfill = settled(&omma, omma.add_field("damaged", sharpness()).await?.job_id).await?;
