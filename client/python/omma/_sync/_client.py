@@ -161,7 +161,7 @@ class Client:
         - `expiry_attribute`: an attribute with the time at which an image expires: it is no longer found from then on, and
           deleted soon after. Images without the attribute do not expire.
         - `quantization`: the precision of the embeddings in the search index. Default: the server's, usually `i16`.
-        - `tenant`: who is charged with the collection; only an admin of all collections may choose. Default: that of the key.
+        - `tenant`: who is charged with it; only an admin of all collections may choose. Default: that of the key.
 
         Without `create`, this makes no call: the first use raises NotFoundError if the collection does not exist. Raises
         InvalidArgumentError if an existing collection has another dimension.
