@@ -1,4 +1,4 @@
-// Long work of the cluster: a line about that of one collection, and a list with buttons for the view of the cluster.
+// Jobs: a line about that of one collection, and a list with buttons for the view of the cluster.
 import { jobs as load, steer } from './api.js';
 import { $, count, el, lasting, plural, present, say, sure, write } from './ui.js';
 
@@ -127,7 +127,7 @@ export class JobList {
       el('div', {}, el('b', {}, title(job)), el('span', {}, job.collection), el('small')),
       el('p', { className: 'acts' }, el('button', { className: 'plain' }), el('button', { className: 'plain' })), el('progress'));
     const rate = job.images_per_second;
-    write($('small', row), [...phrases(job), rate > 0 && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, job.last_error].filter(Boolean).join(', '));
+    write($('small', row), [...phrases(job), rate && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, job.last_error].filter(Boolean).join(', '));
     fill($('progress', row), job);
     if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
     $('.acts', row).hidden = hasEnded(job);
