@@ -28,7 +28,7 @@ impl Default for RaftTimings {
     }
 }
 
-/// The longest election timeout with which writes resume within a second of a leader's death.
+/// With this election timeout, writes resume about a second after a leader's death.
 pub(crate) const DEFAULT_ELECTION_MILLIS: u64 = 700;
 /// Most entries per append message. The log's reader limits their bytes.
 const MAX_ENTRIES_PER_MESSAGE: u64 = 512;
