@@ -23,11 +23,15 @@ const CLIENT: &str = "client";
 const COORDINATOR: &str = "omma-coordinator";
 const SHARD: &str = "omma-shard";
 
-/// The only child of `parent` with this name. It must be of the process `service`, and within its parent's time.
-fn child<'s>(spans: &'s [Span], parent: &Span, service: &str, name: &str) -> Result<&'s Span> {
+fn only_child<'s>(spans: &'s [Span], parent: &Span, name: &str) -> Result<&'s Span> {
     let found = children(spans, parent, name);
     ensure!(found.len() == 1, "{} children {name:?} of {:?}", found.len(), parent.name);
-    within(found[0], parent, service)
+    Ok(found[0])
+}
+
+/// The only child of `parent` with this name. It must be of the process `service`, and within its parent's time.
+fn child<'s>(spans: &'s [Span], parent: &Span, service: &str, name: &str) -> Result<&'s Span> {
+    within(only_child(spans, parent, name)?, parent, service)
 }
 
 fn within<'s>(span: &'s Span, parent: &Span, service: &str) -> Result<&'s Span> {
@@ -64,8 +68,9 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
     encoder_works(spans, leader)?;
     let propose = child(spans, leader, SHARD, "propose")?;
     let append = child(spans, propose, SHARD, "raft append")?;
-    let queue = child(spans, propose, SHARD, "log queue")?;
-    let fsync = child(spans, propose, SHARD, "log fsync")?;
+    // The two followers are a majority, so the write may be answered before the leader's own disk has it.
+    let (queue, fsync) = (only_child(spans, propose, "log queue")?, only_child(spans, propose, "log fsync")?);
+    ensure!(queue.service == SHARD && fsync.service == SHARD, "another process wrote the log");
     let apply = child(spans, propose, SHARD, "apply")?;
     ensure!(append.start <= queue.start && queue.start <= fsync.start && append.start <= apply.start, "out of order");
     ensure!(fsync.attributes.iter().any(|(name, n)| name == "entries" && n != "0"), "{:?}", fsync.attributes);
