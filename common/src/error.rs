@@ -49,6 +49,7 @@ macro_rules! reasons {
     };
 }
 
+// After a change, run `python3 scripts/manual/reasons.py` and `client/go/generate`.
 reasons! {
     /// A field of the request is wrong; `BadRequest` says which.
     InvalidArgument = "INVALID_ARGUMENT", InvalidArgument, None;
@@ -76,13 +77,13 @@ reasons! {
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
     /// The stored image is not the one that the put's `if_match` or `if_absent` expects.
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
-    /// The collection has no vector of this name.
+    /// The collection has no field of this name.
     FieldNotFound = "FIELD_NOT_FOUND", NotFound, None;
-    /// The collection has another vector of this name, or of this model.
+    /// The collection has another field of this name, or of this model.
     FieldExists = "FIELD_EXISTS", AlreadyExists, None;
-    /// A projection or a subscription needs the vector, or it is the default and no other one can take its place.
+    /// A projection or a subscription needs the field, or it is the default and no other one can take its place.
     FieldInUse = "FIELD_IN_USE", FailedPrecondition, None;
-    /// The collection has got another vector or subscription since the write was prepared.
+    /// The collection has got another field or subscription since the write was prepared.
     SchemaChanged = "SCHEMA_CHANGED", Unavailable, Some(20);
     /// The cluster has no model of this name.
     ModelNotFound = "MODEL_NOT_FOUND", NotFound, None;
@@ -102,7 +103,7 @@ reasons! {
     JobNotFound = "JOB_NOT_FOUND", NotFound, None;
     /// The job is done or cancelled.
     JobEnded = "JOB_ENDED", FailedPrecondition, None;
-    /// The vector has no model that could encode a picture or words, or a node was started with the wrong model.
+    /// The field has no model that could encode a picture or words, or a node was started with the wrong model.
     VectorSpaceMismatch = "VECTOR_SPACE_MISMATCH", FailedPrecondition, None;
     /// A query asks for relevance, but it is not known what the scores of the collection's model mean.
     NotCalibrated = "NOT_CALIBRATED", FailedPrecondition, None;

@@ -8,7 +8,7 @@ use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Config;
 
 /// Messages whose form is written by hand, in `proto/src/json`.
-const BY_HAND: [&str; 4] = ["AttributeValue", "Embedding", "Filter", "SessionToken"];
+const BY_HAND: [&str; 5] = ["AttributeValue", "Embedding", "Filter", "SessionToken", "Status"];
 /// Messages that the REST API reads from files, forms or several parameters.
 const READ_BY_REST: [&str; 3] = ["ImageOrder", "NewImage", "Query"];
 

@@ -13,8 +13,11 @@ fn main() -> Result<()> {
     let out = Path::new("src/generated");
     fs::create_dir_all(out)?;
 
-    let mut compiler = protox::Compiler::new(["."])?;
-    compiler.include_imports(true).include_source_info(true).open_files(protos("omma")?)?;
+    let mut compiler = protox::Compiler::new(["details", "."])?;
+    compiler.include_imports(true).include_source_info(true);
+    for folder in ["internal", "omma", "details"] {
+        compiler.open_files(protos(folder)?)?;
+    }
     fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
 
     let mut prost = tonic_prost_build::Config::new();
@@ -39,7 +42,8 @@ fn main() -> Result<()> {
     json::derive(&mut prost, &compiler.file_descriptor_set());
     prost.out_dir(out);
     tonic_prost_build::configure()
-        .extern_path(".google.rpc.Status", "::tonic_types::Status")
+        .extern_path(".google.rpc", "::tonic_types::pb")
+        .extern_path(".omma.v1.Status", "::tonic_types::Status")
         .codec_path("crate::codec::CheckedCodec")
         .out_dir(out)
         .compile_fds_with_config(compiler.file_descriptor_set(), prost)?;

@@ -217,7 +217,7 @@ impl ::prost::Name for Coverage {
 pub struct GroupFailure {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
-    /// A google.rpc.Code.
+    /// A gRPC status code.
     #[prost(int32, tag = "2")]
     pub code: i32,
     #[prost(string, tag = "3")]
@@ -3495,7 +3495,8 @@ pub struct CreateCollectionRequest {
     /// Short for one entry of fields with this vector space.
     #[prost(message, optional, tag = "2")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// A UUID. A retry with the same request id and the same credentials has no second effect, and gets the answer of the
+    /// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
+    /// A retry with the same request id and the same credentials has no second effect, and gets the answer of the
     /// first call. Another request with the same id is refused. The cluster remembers the latest 1000 such changes of
     /// collections, aliases and nodes; those of the busiest caller are forgotten first.
     #[prost(string, tag = "3")]
@@ -4461,7 +4462,8 @@ pub mod collection_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Adds a field. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
+        /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
+        /// Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
         /// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
         /// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
         /// of another field.
@@ -4726,7 +4728,8 @@ pub mod collection_service_server {
             tonic::Response<super::UpdateCollectionResponse>,
             tonic::Status,
         >;
-        /// Adds a field. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
+        /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
+        /// Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection
         /// answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile.
         /// If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that
         /// of another field.
@@ -8796,7 +8799,8 @@ pub struct PutImagesRequest {
     #[prost(message, repeated, tag = "2")]
     #[serde(skip)]
     pub images: ::prost::alloc::vec::Vec<NewImage>,
-    /// A UUID. A retry with the same request id and the same credentials has no second effect and gets the answer of the
+    /// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
+    /// A retry with the same request id and the same credentials has no second effect and gets the answer of the
     /// first call, even if the alias has been switched since. Images that the first call did not store go to the collection
     /// that has the alias then. A retry is refused if the collection or the alias was deleted, or if the alias now leads to
     /// another vector space. Another request with the same id is refused by the shard groups that got the first one. The
@@ -11088,7 +11092,7 @@ pub mod backup_service_server {
 pub struct Query {
     /// Combines up to 16 targets: finds the images nearest to the weighted sum of their embeddings. Stored images that are
     /// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
-    /// of the same weight.
+    /// of the same weight. Use it for "more like these, less like those".
     #[prost(message, repeated, tag = "8")]
     pub terms: ::prost::alloc::vec::Vec<Term>,
     /// Number of hits: 1 to 1000; 0 means 10.
@@ -11112,7 +11116,8 @@ pub struct Query {
     /// FAILED_PRECONDITION if the hits would have no relevance.
     #[prost(float, optional, tag = "11")]
     pub min_relevance: ::core::option::Option<f32>,
-    /// The fields to compare: up to 8. Several give one ranking, by the weighted mean of their scores. If their models
+    /// The fields to compare, and so the models to search with: up to 8.
+    /// Several give one ranking, by the weighted mean of their scores. If their models
     /// are calibrated, the weights are scaled so that equal weights count equally. Empty: the collection's default field;
     /// for words that its model does not take, the newest ready field whose model does.
     #[prost(message, repeated, tag = "12")]
@@ -11149,7 +11154,7 @@ pub mod query {
         /// For the one field that the query names, or else for Collection.embedding_field.
         #[prost(message, tag = "2")]
         Embedding(super::Embedding),
-        /// The images nearest to a stored image, without that image.
+        /// The images nearest to a stored image, without that image: "more like this".
         #[prost(string, tag = "3")]
         ImageId(::prost::alloc::string::String),
         /// Words that describe the images, such as "a red bicycle": up to 1000 bytes. Fields whose models take no words

@@ -204,7 +204,7 @@ async fn refusal(channel: &Channel, rpc: &MethodDescriptor, request: &DynamicMes
 }
 
 fn error_in(message: &DynamicMessage) -> Option<RpcStatus> {
-    if message.descriptor().full_name() == "google.rpc.Status" {
+    if message.descriptor().full_name() == "omma.v1.Status" {
         return message.transcode_to().ok();
     }
     let mut values = message.fields().flat_map(|(_, value)| value.as_list().unwrap_or(std::slice::from_ref(value)));
