@@ -96,6 +96,8 @@ enum FieldKind {
     Message(usize),
     /// Numbers, which may take a single byte each.
     Varints,
+    /// The text of a filter. It counts like the messages that it is parsed into.
+    FilterText,
 }
 
 #[derive(Debug, Default)]
@@ -113,6 +115,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let parts = |message: &DescriptorProto| {
         let part = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
             Type::Message => by_name.get(field.type_name()).copied().map(FieldKind::Message),
+            Type::String if (message.name(), field.name()) == ("Filter", "text") => Some(FieldKind::FilterText),
             Type::String | Type::Bytes | Type::Float | Type::Double | Type::Fixed32 | Type::Fixed64 => None,
             _ => Some(FieldKind::Varints),
         };
@@ -133,6 +136,7 @@ fn collect<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut Vec<(Str
 impl Schema {
     /// Adds the number of fields in an encoded message to `fields`. Stops when there are too many.
     fn count(&self, message: usize, mut bytes: &[u8], depth: usize, fields: &mut usize) -> Result<(), DecodeError> {
+        let (before, mut of_texts, mut copies) = (*fields, 0, 1);
         while !bytes.is_empty() && *fields <= MAX_FIELDS {
             *fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;
@@ -147,11 +151,26 @@ impl Schema {
             match part {
                 FieldKind::Message(message) => self.count(*message, inner, depth - 1, fields)?,
                 FieldKind::Varints => *fields += inner.len(),
+                FieldKind::FilterText => {
+                    // Each value and each condition has one of these signs, and is about two fields.
+                    of_texts += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count() + inner.len() / 64;
+                    copies = if of_texts > MAX_FIELDS { 1 } else { most_uses_of_a_parameter(inner) };
+                }
             }
             bytes = rest;
         }
+        *fields = before + (*fields - before) * copies + of_texts;
         Ok(())
     }
+}
+
+/// At least 1. Each use of a `$name` copies its value.
+fn most_uses_of_a_parameter(text: &[u8]) -> usize {
+    let mut uses = HashMap::<_, usize>::new();
+    for rest in text.split(|byte| *byte == b'$').skip(1) {
+        *uses.entry(rest.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_').next()).or_default() += 1;
+    }
+    uses.into_values().max().unwrap_or(1)
 }
 
 #[cfg(test)]
@@ -183,6 +202,19 @@ mod tests {
         check("PutImagesRequest", &pb::PutImagesRequest { images, ..Default::default() }.encode_to_vec()).unwrap();
         let groups = pb::BeginBackupRequest { group_ids: vec![1; MAX_FIELDS + 1], ..Default::default() };
         assert!(check("BeginBackupRequest", &groups.encode_to_vec()).is_err());
+    }
+
+    #[test]
+    fn the_text_of_a_filter_counts_like_its_values() {
+        let count = |text: &str, other_fields| {
+            let mut filter = [15 << 3, 0].repeat(other_fields);
+            pb::filter::Condition::Text(text.into()).encode(&mut filter);
+            field_count("Filter", &filter).unwrap()
+        };
+        assert!(count("price < 10", 0) < 10);
+        assert!(count(&format!("n in ({}1)", "1,".repeat(999)), 0) > 2000);
+        assert!(count("a in $x or b in $y or c in $z", 1000) < 1100);
+        assert!(count("a in $x or b in $x or c in $x", 1000) > 3000);
     }
 
     #[test]
