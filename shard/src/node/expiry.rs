@@ -1,14 +1,18 @@
 //! Deletes expired images. Only the leader of a shard group checks its clock. It proposes the ids of the expired images, so
 //! that all replicas delete the same ones.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{DeleteRecords, Metadata};
 use prost_types::Timestamp;
+use tokio::sync::Semaphore;
 
 use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
@@ -19,22 +23,40 @@ const TICK: Duration = Duration::from_secs(2);
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 /// Most commands in a row for one collection and group, so that the others have their turn.
 const MAX_COMMANDS: usize = 100;
+const TENANTS_AT_ONCE: usize = 4;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs as long as the node.
+/// Runs as long as the node. Each tenant has its own rounds, since these wait for its slow reads and its other writes.
 pub(super) async fn delete_expired(node: &Node) {
+    let turns = Semaphore::new(TENANTS_AT_ONCE);
+    let (mut rounds, mut running, mut ticks) = (FuturesUnordered::new(), BTreeSet::new(), tokio::time::interval(TICK));
     loop {
-        tokio::time::sleep(TICK).await;
-        let expiring = expiring_collections(&node.metadata.current());
-        for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
-            for (uid, attribute) in &expiring {
-                let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
-                let (group, expiry) = (shard.replica.group(), Expiry { attribute: attribute.clone(), until });
-                match delete_in_group(shard, *uid, &expiry).await {
-                    Ok(0) => {}
-                    Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
-                    Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "expired images have to wait"),
+        tokio::select! {
+            Some(tenant) = rounds.next() => {
+                running.remove(&tenant);
+            }
+            _ = ticks.tick() => {
+                let mut by_tenant = BTreeMap::<u64, Vec<_>>::new();
+                for (uid, attribute) in expiring_collections(&node.metadata.current()) {
+                    by_tenant.entry(node.accounts.client_of(uid)).or_default().push((uid, attribute));
                 }
+                let due = by_tenant.into_iter().filter(|(tenant, _)| running.insert(*tenant));
+                rounds.extend(due.map(|(tenant, expiring)| round(node, expiring, &turns).map(move |()| tenant)));
+            }
+        }
+    }
+}
+
+async fn round(node: &Node, expiring: Vec<(u64, String)>, turns: &Semaphore) {
+    let _turn = turns.acquire().await;
+    for shard in node.local_replicas().iter().filter(|shard| shard.replica.status().role == Role::Leader) {
+        for (uid, attribute) in &expiring {
+            let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
+            let (group, expiry) = (shard.replica.group(), Expiry { attribute: attribute.clone(), until });
+            match delete_in_group(shard, *uid, &expiry).await {
+                Ok(0) => {}
+                Ok(images) => tracing::info!(group, collection_uid = uid, images, "deleted expired images"),
+                Err(reason) => tracing::debug!(group, collection_uid = uid, %reason, "expired images have to wait"),
             }
         }
     }
