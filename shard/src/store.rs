@@ -8,24 +8,25 @@
 mod batch;
 mod integrity;
 mod recovery;
+mod view;
 
 use std::io::ErrorKind;
-use std::ops::{Deref, RangeBounds};
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// A stored key or value; dereferences to bytes.
 pub use fjall::Slice as Value;
 use fjall::config::PartitioningPolicy;
-use fjall::util::prefix_to_range;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, Readable, Snapshot};
+use fjall::{Database, KeyspaceCreateOptions};
 
 pub use self::batch::Batch;
 pub(crate) use self::batch::{Lookup, Staged};
+use self::view::Source;
+pub use self::view::TableView;
 
 /// Size of a table's memtable: changes in memory that no sorted file has yet.
-const MEMTABLE_BYTES: u64 = 16 << 20;
+pub(crate) const MEMTABLE_BYTES: u64 = 16 << 20;
 /// Size limit of the journal: changes of all tables that no sorted file has yet. A start reads all of it.
 const JOURNAL_BYTES: u64 = 128 << 20;
 /// fjall's threads. The first one passes compactions on, in a busy loop while all others compact: two threads would waste a core.
@@ -109,15 +110,10 @@ fn io_error_in(error: &(dyn std::error::Error + 'static)) -> Option<std::io::Err
 #[derive(Clone)]
 pub struct Store(Arc<StoreInner>);
 
-/// Memory of an entry that was written, besides its key and its value.
-const ENTRY_BYTES: usize = 96;
-
 struct StoreInner {
     database: Database,
     path: PathBuf,
     fatal_error: OnceLock<StoreError>,
-    /// See [`TableView::written_bytes`].
-    written: AtomicU64,
 }
 
 impl StoreInner {
@@ -149,12 +145,7 @@ impl Store {
             StoreError::Io { path, source } => StoreError::Open { path, source },
             known => known,
         })?;
-        let store = Self(Arc::new(StoreInner {
-            database,
-            path: path.to_owned(),
-            fatal_error: OnceLock::new(),
-            written: AtomicU64::new(0),
-        }));
+        let store = Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() }));
         let written = recovery::skip_used_sequence_numbers(path, &store.0.database);
         if matches!(written, Err(fjall::Error::Poisoned)) {
             // A compaction that was due may have met damage already.
@@ -186,7 +177,7 @@ impl Store {
                 .filter_block_partitioning_policy(but_new_files())
         };
         let keyspace = self.0.database.keyspace(name, options).map_err(|e| self.0.error(e))?;
-        Ok(Table(TableView { snapshot: None, keyspace, inner: self.0.clone() }))
+        Ok(Table(TableView { source: Source::Current, keyspace, inner: self.0.clone() }))
     }
 
     /// Removes a table with all its entries, if it exists. Running reads of the table can continue.
@@ -229,9 +220,9 @@ impl Deref for Table {
 
 impl Table {
     /// A snapshot of the table. While it exists, or an iterator does, space of entries removed later is not freed, and **all that is
-    /// written to the store stays in memory**. So a slow reader should take a new one often.
+    /// written to the store stays in memory**. So a slow reader needs [`TableView::pinned`].
     pub fn view(&self) -> TableView {
-        TableView { snapshot: Some(self.0.inner.database.snapshot()), ..self.0.clone() }
+        TableView { source: Source::Snapshot(self.0.inner.database.snapshot()), ..self.0.clone() }
     }
 
     /// Size of the table's sorted files in bytes, without the journal.
@@ -258,9 +249,6 @@ impl Table {
     pub fn apply(&self, batch: Batch) -> Result<(), StoreError> {
         let TableView { keyspace, inner, .. } = &self.0;
         let mut changes = inner.database.batch();
-        let bytes =
-            batch.0.iter().map(|(key, value)| ENTRY_BYTES + key.len() + value.as_ref().map_or(0, |value| value.len()));
-        inner.written.fetch_add(bytes.sum::<usize>() as u64, Ordering::Relaxed);
         for (key, value) in batch.0 {
             match value {
                 Some(value) => changes.insert(keyspace, key, value),
@@ -295,53 +283,6 @@ impl Table {
             removed += batch.len();
             self.apply(batch)?;
         }
-    }
-}
-
-/// A snapshot of a table, or its current state.
-#[derive(Clone)]
-pub struct TableView {
-    snapshot: Option<Snapshot>,
-    keyspace: Keyspace,
-    /// Dropped last: this closes the store.
-    inner: Arc<StoreInner>,
-}
-
-impl TableView {
-    /// Approximate bytes that this process has written to the whole store until now.
-    pub fn written_bytes(&self) -> u64 {
-        self.inner.written.load(Ordering::Relaxed)
-    }
-
-    /// The value at `key`.
-    pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>, StoreError> {
-        let found = match &self.snapshot {
-            Some(snapshot) => snapshot.get(&self.keyspace, key),
-            None => self.keyspace.get(key),
-        };
-        found.map_err(|e| self.inner.error(e))
-    }
-
-    /// Entries with keys in `range`, in order. It ends after the first error.
-    pub fn range<K: AsRef<[u8]>, R: RangeBounds<K>>(
-        &self,
-        range: R,
-    ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<K, R> {
-        let entries = match &self.snapshot {
-            Some(snapshot) => snapshot.range(&self.keyspace, range),
-            None => self.keyspace.range(range),
-        };
-        let inner = self.inner.clone();
-        let mut failed = false;
-        entries.map(move |entry| entry.into_inner().map_err(|e| inner.error(e))).take_while(move |entry| {
-            let before = std::mem::replace(&mut failed, entry.is_err());
-            !before
-        })
-    }
-
-    /// Entries whose keys begin with `prefix`, in order, as with [`TableView::range`].
-    pub fn prefix(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<> {
-        self.range(prefix_to_range(prefix))
     }
 }
 

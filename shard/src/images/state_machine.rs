@@ -16,7 +16,7 @@ impl StateMachine for ImageState {
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
         // The maintenance may be busy for minutes.
-        self.inner.expire_backups();
+        self.inner.backups.drop_idle();
         apply(&self.data(), &entries, &raft)
     }
 

@@ -3,7 +3,7 @@ mod journals;
 mod kills;
 mod tables;
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use super::*;
 use damage::files;
@@ -41,6 +41,29 @@ fn what_a_view_has_kept_is_released_without_further_writes() {
     assert!(most_versions(dir.path()) >= 20);
     table.release_old_versions().unwrap();
     assert!(most_versions(dir.path()) < 10);
+}
+
+#[test]
+fn a_pinned_view_outlasts_compactions_and_keeps_no_later_writes() {
+    let dir = tempfile::tempdir().unwrap();
+    let table = open(&dir).table("t").unwrap();
+    ["in a file", "removed"].iter().for_each(|key| table.insert(key, "old").unwrap());
+    table.compact().unwrap();
+    table.insert("in memory", "old").unwrap();
+    table.remove("removed").unwrap();
+    let view = table.view();
+    table.insert("later", "new").unwrap();
+    table.compact().unwrap();
+    let view = view.pinned();
+    for _ in 0..10 {
+        table.remove("in a file").unwrap();
+        ["in memory", "removed"].iter().for_each(|key| table.insert(key, "new").unwrap());
+        table.compact().unwrap();
+    }
+    assert!(most_versions(dir.path()) < 10);
+    assert_eq!(keys(view.prefix(b"")), [b"in a file", b"in memory"]);
+    assert_eq!(view.get("in memory").unwrap().unwrap(), b"old");
+    assert_eq!(view.get("removed").unwrap(), None);
 }
 
 #[test]

@@ -135,7 +135,7 @@ impl Schedule {
 
 /// One round over all collections. Returns whether more work can be done immediately.
 fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
-    state.expire_backups();
+    state.backups.drop_idle();
     let data = state.data();
     data.remove_retired();
     let mut busy = false;
@@ -182,8 +182,8 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     Ok(busy)
 }
 
-/// Frees memory that would otherwise keep a full node full. The store holds what was written during a backup or the transfer of a
-/// snapshot until further writes come, and a full node refuses those. The allocator holds what deleted collections have freed.
+/// Frees memory that would otherwise keep a full node full. The store holds what was written during a long read
+/// until further writes come, and a full node refuses those. The allocator holds what deleted collections have freed.
 fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
     let (memory, disk) = (&data.config.memory, &data.config.disk_space);
     if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {

@@ -9,14 +9,13 @@ use omma_proto::internal::v1::StoredCollection;
 use parking_lot::Mutex;
 
 use crate::group::state_machine::StateError;
-use crate::store::TableView;
+use crate::memory::Memory;
+use crate::store::{MEMTABLE_BYTES, TableView};
 
 /// A snapshot that is not read for this long is dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Most snapshots of one replica at a time. Each keeps the store from reclaiming space.
 pub(in crate::images) const MAX_SNAPSHOTS: usize = 8;
-/// A snapshot may always hold this much memory, so that a full node can be backed up.
-const HARMLESS_BYTES: u64 = 16 << 20;
 
 /// A collection at one applied index.
 pub(in crate::images) struct BackupSnapshot {
@@ -29,8 +28,6 @@ pub(in crate::images) struct BackupSnapshot {
 struct Open {
     snapshot: Arc<BackupSnapshot>,
     tenant: u64,
-    /// What had been written to the store when it was taken.
-    written_before: u64,
     last_used: Instant,
     /// Its last page was read. It only stays in case that answer was lost.
     finished: bool,
@@ -46,20 +43,20 @@ impl Backups {
         self.0.lock().retain(|_, open| open.last_used.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Drops snapshots that hold more memory than is `free`. Each holds all that was written since, by any tenant.
-    pub(in crate::images) fn drop_costly(&self, free: impl Fn() -> Option<u64>) {
-        self.0.lock().retain(|_, open| {
-            let held = open.snapshot.table.written_bytes() - open.written_before;
-            held <= HARMLESS_BYTES || !open.finished && free().is_none_or(|free| held <= free)
-        });
-    }
-
-    /// Keeps a snapshot, and returns its id. One tenant gets at most half of the free ones, so that others can get one.
-    pub(in crate::images) fn open(&self, snapshot: BackupSnapshot, tenant: u64) -> Result<u64, StateError> {
+    /// Keeps a snapshot, and returns its id. One tenant gets at most half of the free ones, so that others can get one. Each may keep
+    /// a memtable, so a tenant gets only one where `memory` is short.
+    pub(in crate::images) fn open(
+        &self,
+        snapshot: BackupSnapshot,
+        tenant: u64,
+        memory: &Memory,
+    ) -> Result<u64, StateError> {
+        let has_memory = memory.has_plenty_for(MAX_SNAPSHOTS * MEMTABLE_BYTES as usize);
         self.drop_idle();
         let mut all = self.0.lock();
         let has_room = |all: &HashMap<u64, Open>| {
-            all.values().filter(|other| other.tenant == tenant).count() < MAX_SNAPSHOTS.saturating_sub(all.len())
+            let own = all.values().filter(|other| other.tenant == tenant).count();
+            own < MAX_SNAPSHOTS.saturating_sub(all.len()) && (own == 0 || has_memory)
         };
         if !has_room(&all) {
             all.retain(|_, open| !open.finished);
@@ -68,16 +65,7 @@ impl Backups {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
         }
         let id = rand::random_range(1..u64::MAX);
-        all.insert(
-            id,
-            Open {
-                written_before: snapshot.table.written_bytes(),
-                snapshot: Arc::new(snapshot),
-                tenant,
-                last_used: Instant::now(),
-                finished: false,
-            },
-        );
+        all.insert(id, Open { snapshot: Arc::new(snapshot), tenant, last_used: Instant::now(), finished: false });
         Ok(id)
     }
 

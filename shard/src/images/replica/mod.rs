@@ -40,12 +40,6 @@ pub(super) struct Inner {
 }
 
 impl Inner {
-    /// Drops the snapshots of backups that are abandoned, or would fill the memory.
-    pub(super) fn expire_backups(&self) {
-        self.backups.drop_idle();
-        self.backups.drop_costly(|| self.data().config.memory.used_and_free().map(|(_, free)| free));
-    }
-
     /// Opens the state of `group` in `store`, or creates an empty one.
     pub(super) fn open(
         store: Store,

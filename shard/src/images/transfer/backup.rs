@@ -32,7 +32,8 @@ impl ImageState {
             return Err(StateError::FieldDropped);
         }
         let image_count = collection.image_count;
-        let backup_id = self.inner.backups.open(BackupSnapshot { table, collection, names }, tenant)?;
+        let snapshot = BackupSnapshot { table: table.pinned(), collection, names };
+        let backup_id = self.inner.backups.open(snapshot, tenant, &self.data().config.memory)?;
         Ok(BeginGroupBackupResponse { node_id: 0, backup_id, applied_index, image_count })
     }
 
@@ -190,16 +191,12 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_expires_when_the_writes_that_it_holds_would_fill_the_memory() {
+    fn a_snapshot_keeps_no_later_writes_in_memory() {
         let dir = tempfile::tempdir().unwrap();
         let state = open(&dir);
-        let snapshot = begin(&state).unwrap();
-        let outlasts = |free| {
-            state.inner.backups.drop_costly(|| Some(free));
-            state.inner.backups.get(snapshot.backup_id, UID).is_ok()
-        };
-        assert!(outlasts(0));
-        state.inner.store.table("other").unwrap().insert("key", vec![0; 17 << 20]).unwrap();
-        assert!(outlasts(18 << 20) && !outlasts(16 << 20));
+        let (snapshot, other) = (begin(&state).unwrap(), state.inner.store.table("other").unwrap());
+        (0..20).for_each(|_| other.release_old_versions().unwrap());
+        assert!(crate::store::tests::most_versions(state.inner.store.path()) < 10);
+        assert!(read_all(&state, &snapshot, 10).is_ok());
     }
 }

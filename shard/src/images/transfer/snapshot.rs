@@ -37,7 +37,7 @@ fn damaged(reason: impl Into<String>) -> StateError {
 
 /// Returns the snapshot of the state, as chunks. Must be called while nothing is applied; the chunks may be read later.
 pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
-    let table = data.table.view();
+    let table = data.table.view().pinned();
     let (collections, slots) = (data.collections.all_stored(), data.slots());
     let live: Vec<_> = collections.iter().filter(|c| !c.dropped).cloned().collect();
     let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
