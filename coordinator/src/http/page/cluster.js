@@ -147,7 +147,7 @@ export class ClusterView {
     const nodes = (status.nodes ?? []).sort((one, other) => one.address.localeCompare(other.address, 'en', { numeric: true }));
     const short = shortNames(nodes.map(({ address }) => address));
     const names = new Map(nodes.map((node, i) => [node.node_id, short[i]]));
-    const { title, text, well } = health(status, names);
+    const { title, text, well } = health(status, names, jobs);
     this.#say(title, text, well);
     const answer = nodes.filter(({ reachable }) => reachable).length;
     $('span', this.link).textContent = answer === nodes.length ? plural(nodes.length, 'node') : `${answer} of ${nodes.length} nodes`;

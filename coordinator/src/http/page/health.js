@@ -34,8 +34,8 @@ export function traffic({ requests = [] }, { requests: before = [] }, seconds) {
 }
 
 /** `{ title, text, well }` for the JSON of `GET /v1/cluster`.
- * @param {Rest.Cluster} cluster @param {Map<string, string>} names */
-export function health({ nodes = [], groups = [], moves_paused: paused }, names) {
+ * @param {Rest.Cluster} cluster @param {Map<string, string>} names @param {Rest.Job[] | null} [jobs] */
+export function health({ nodes = [], groups = [], moves_paused: paused }, names, jobs) {
   /** @param {Rest.Node} node */
   const name = (node) => sure(names.get(node.node_id));
   const counted = groups.filter(({ replicas }) => replicas?.length);
@@ -65,6 +65,7 @@ export function health({ nodes = [], groups = [], moves_paused: paused }, names)
   const lost = nodes[0]?.models?.find(({ name }) => !nodes.some(({ models }) => models?.some((one) => one.name === name && one.loaded)));
   if (lost) return trouble(`No node runs ${lost.name}`, 'Searches and changes that need it fail. The nodes below say why.');
   if (!nodes.length) return trouble('There are no nodes yet', 'The cluster is still forming.');
+  if (jobs?.some(({ state }) => state === 'failed')) return trouble('A job has failed', 'It says why below.');
   const stored = !Number.isFinite(copies) ? '' : copies === 1 ? ' Every picture is stored once, so a lost disk loses pictures.' : ` Every picture is stored ${copies} times.`;
   const busy = emptied.length ? ` ${emptied.length === 1 ? `Node ${name(emptied[0])} is` : `Nodes ${inWords(emptied.map(name))} are`} being emptied.` : filling ? ' A copy is being rebuilt.' : '';
   return { title: 'All is well', text: `${nodes.length === 1 ? 'The only node answers' : `All ${plural(nodes.length, 'node')} answer`}.${stored}${busy}${also}`, well: true };
