@@ -21,7 +21,6 @@ use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use omma_common::telemetry;
 use omma_proto::v1 as pb;
-use prost::Message;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{Id, JoinError, JoinSet};
@@ -243,7 +242,8 @@ impl Ingest {
             self.context.authorise(&self.destination.scope())?;
             validate::collection_name("collection", &self.destination.name)?;
         }
-        let (context, bytes) = (self.context.with_deadline(self.time.deadline_of_message()), message.encoded_len());
+        let (context, bytes) =
+            (self.context.with_deadline(self.time.deadline_of_message()), image::memory_bytes(&message));
         let pending = PendingImage {
             sequence: message.sequence,
             collection: self.collection.clone(),

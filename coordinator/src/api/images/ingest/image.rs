@@ -84,11 +84,22 @@ pub(super) async fn write_image(
 fn weight(image: &pb::NewImage) -> usize {
     const OF_CALL: usize = 512;
     const OF_VALUE: usize = 8;
-    let values = image.attributes.values().map(|value| match &value.kind {
-        Some(pb::attribute_value::Kind::StringListValue(list)) => list.values.len(),
+    OF_CALL + OF_VALUE * parts(image)
+}
+
+/// Approximate memory of a decoded message, in bytes.
+pub(super) fn memory_bytes(message: &pb::IngestImagesRequest) -> usize {
+    const OF_PART: usize = 128;
+    message.encoded_len() + OF_PART * message.image.as_ref().map_or(0, parts)
+}
+
+/// The entries of all lists and maps of an image.
+fn parts(image: &pb::NewImage) -> usize {
+    let values = image.attributes.values().chain(image.file_attributes.values()).map(|value| match &value.kind {
+        Some(pb::attribute_value::Kind::StringListValue(list)) => list.values.len().max(1),
         _ => 1,
     });
-    OF_CALL + OF_VALUE * values.sum::<usize>()
+    values.sum::<usize>() + image.embeddings.len() + image.boxes.len() + image.update_mask.len()
 }
 
 /// Builds the answer for the client.
