@@ -7,7 +7,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::fair::QuotaGuard;
 use omma_common::serve::{ConnectInfo, hold_until_sent};
 use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
+use tonic::codegen::http::{HeaderValue, Request, Response};
 use tower::ServiceExt;
 use tower::util::{BoxCloneSyncService, service_fn};
 
@@ -24,6 +24,7 @@ const OPEN: &str = "/grpc.health.v1.Health/Check";
 /// Calls that need credentials, but no role.
 const FOR_ANY_CALLER: [&str; 2] =
     ["/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"];
+const ENCODING: &str = "grpc-encoding";
 
 /// What each admitted request has, as an extension.
 #[derive(Debug, Clone)]
@@ -78,10 +79,15 @@ impl AdmissionLayer {
         let permit = Arc::new(self.limits.admit(client).await.inspect_err(count)?);
         let memory = RequestMemory::new(&self.limits, client);
         request.extensions_mut().insert(Admitted { caller, client, memory: memory.clone(), permit });
+        let is_gzip = request.headers().get(ENCODING).is_some_and(|encoding| encoding == "gzip");
+        if is_gzip {
+            request.headers_mut().remove(ENCODING);
+        }
         let path = request.uri().path();
-        let message = format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into();
-        let is_read = (self.roles_of)(path).is_some_and(|roles| roles.starts_with(&[Role::Read]));
-        Ok(Admission { limits: self.limits.clone(), client, memory, message, is_read })
+        let roles = (self.roles_of)(path);
+        let message = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
+        let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
+        Ok(Admission { limits: self.limits.clone(), client, memory, message, is_read, is_gzip })
     }
 }
 
@@ -111,7 +117,9 @@ where
                     return Ok(time.explain(error).to_status().into_http());
                 };
                 memory.hold_fields(None);
-                Ok(hold_until_sent(answer?, memory))
+                let mut answer = hold_until_sent(answer?, memory);
+                answer.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip,identity"));
+                Ok(answer)
             }
         }))
     }

@@ -132,10 +132,6 @@ impl RequestMemory {
         self.reserve(bytes.saturating_sub(held))
     }
 
-    pub(super) fn holds_fields(&self) -> bool {
-        self.0.lock().fields.is_some()
-    }
-
     /// Keeps the permits for a message's fields; `None` returns them.
     pub(super) fn hold_fields(&self, permits: Option<OwnedSemaphorePermit>) {
         self.0.lock().fields = permits;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use omma_common::error::ApiError;
+use omma_common::error::{ApiError, Reason};
 use omma_proto::codec::field_count;
 use omma_proto::v1::IngestImagesRequest;
 use prost::Name;
@@ -16,6 +16,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::caller::ClientId;
+use super::gzip;
 use super::limits::{ClientLimits, MIN_COUNTED_BYTES, RequestMemory};
 
 /// Bytes of the header of each gRPC message: a compression flag and the length.
@@ -28,28 +29,42 @@ pub(super) struct Admission {
     pub(super) limits: Arc<ClientLimits>,
     pub(super) client: ClientId,
     pub(super) memory: RequestMemory,
-    /// The name of their type.
-    pub(super) message: Arc<str>,
+    /// The name of their type; `None` for health checks and reflection, whose messages are small.
+    pub(super) message: Option<Arc<str>>,
     pub(super) is_read: bool,
+    /// Compressed messages are gzip, and are passed on inflated.
+    pub(super) is_gzip: bool,
 }
 
 impl Admission {
     /// The same body, with a frame for each admitted message.
     pub(super) fn of_body(self, body: Body) -> Body {
-        let frames =
-            futures::stream::try_unfold((self, body, BytesMut::new()), |(own, mut body, mut arrived)| async move {
-                let message = own.next(&mut body, &mut arrived).await?;
-                Ok::<_, Status>((!message.is_empty()).then(|| (Frame::data(message), (own, body, arrived))))
-            });
+        let start = (self, body, BytesMut::new(), true);
+        let frames = futures::stream::try_unfold(start, |(own, mut body, mut arrived, is_first)| async move {
+            let message = own.next(&mut body, &mut arrived, is_first).await?;
+            Ok::<_, Status>((!message.is_empty()).then(|| (Frame::data(message), (own, body, arrived, false))))
+        });
         Body::new(StreamBody::new(frames))
     }
 
+    fn is_stream(&self) -> bool {
+        self.message.as_deref().is_none_or(|name| name == IngestImagesRequest::NAME)
+    }
+
+    fn largest(&self) -> usize {
+        if self.message.is_some() { self.limits.largest_message } else { MIN_COUNTED_BYTES }
+    }
+
     /// The next message with its header; empty at the end. What is too large or incomplete is passed on, for the transport to refuse.
-    async fn next(&self, body: &mut Body, arrived: &mut BytesMut) -> Result<Bytes, Status> {
+    async fn next(&self, body: &mut Body, arrived: &mut BytesMut, is_first: bool) -> Result<Bytes, Status> {
         loop {
             if let Some([_, length @ ..]) = arrived.first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_be_bytes(*length) as usize;
-                if length > self.limits.largest_message {
+                // The transport would decode all further ones, and drop them.
+                if !is_first && !self.is_stream() {
+                    return Err(ApiError::new(Reason::InvalidArgument, "this call takes only one message").into());
+                }
+                if length > self.largest() {
                     break;
                 }
                 self.memory.reserve_message(length)?;
@@ -59,6 +74,7 @@ impl Admission {
                     if length > MIN_COUNTED_BYTES {
                         *arrived = BytesMut::from(&arrived[..]);
                     }
+                    let message = self.inflated(message).await?;
                     self.wait_for_turn(message.slice(HEADER_BYTES..)).await?;
                     return Ok(message);
                 }
@@ -70,12 +86,27 @@ impl Admission {
         Ok(arrived.split().freeze())
     }
 
+    /// The message without compression. Of one that would be too large, only the header is passed on.
+    async fn inflated(&self, message: Bytes) -> Result<Bytes, ApiError> {
+        if !self.is_gzip || message[0] != 1 {
+            return Ok(message);
+        }
+        let size = gzip::declared_size(&message[HEADER_BYTES..]);
+        let header = [&[0][..], &(size as u32).to_be_bytes()].concat();
+        if size > self.largest() {
+            return Ok(header.into());
+        }
+        self.memory.reserve_message(size)?;
+        let inflate = move || gzip::inflate(&message[HEADER_BYTES..], header);
+        Ok(self.limits.compute(self.client, inflate).await??.into())
+    }
+
     async fn wait_for_turn(&self, message: Bytes) -> Result<(), ApiError> {
-        let (bytes, name) = (message.len(), self.message.clone());
+        let (bytes, Some(name)) = (message.len(), self.message.clone()) else { return Ok(()) };
         let count = move || field_count(&name, &message).unwrap_or(bytes);
         let fields = if bytes <= MIN_COUNTED_BYTES { count() } else { self.limits.compute(self.client, count).await? };
         // A stream may be idle for long, so each of its writes has permits of its own.
-        if fields > FEW_FIELDS && *self.message != *IngestImagesRequest::NAME && !self.memory.holds_fields() {
+        if fields > FEW_FIELDS && !self.is_stream() {
             self.memory.hold_fields(self.limits.admit_fields(self.client, self.is_read, fields).await);
         }
         Ok(())
@@ -85,7 +116,6 @@ impl Admission {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use omma_common::error::Reason;
     use proptest::prelude::*;
 
     use super::*;
@@ -99,17 +129,24 @@ mod tests {
         [&[0][..], &(bytes as u32).to_be_bytes(), &vec![7; bytes]].concat()
     }
 
-    fn request(limits: &Arc<ClientLimits>, client: u64, pieces: Vec<Vec<u8>>) -> (Body, RequestMemory) {
-        let (client, message) = (ClientId(client), "PutImagesRequest".into());
+    fn request(limits: &Arc<ClientLimits>, client: u64, name: &str, pieces: Vec<Vec<u8>>) -> (Body, RequestMemory) {
+        let (client, message) = (ClientId(client), Some(name.into()));
         let memory = RequestMemory::new(limits, client);
         let pieces = pieces.into_iter().map(|piece| Ok::<_, Status>(Frame::data(Bytes::from(piece))));
-        let admission = Admission { limits: limits.clone(), client, memory: memory.clone(), message, is_read: false };
+        let admission = Admission {
+            limits: limits.clone(),
+            client,
+            memory: memory.clone(),
+            message,
+            is_read: false,
+            is_gzip: true,
+        };
         (admission.of_body(Body::new(StreamBody::new(futures::stream::iter(pieces)))), memory)
     }
 
     /// The memory that is reserved after a client has sent these pieces.
     fn reserved(limits: &Arc<ClientLimits>, pieces: Vec<Vec<u8>>) -> Result<usize, Status> {
-        let (sent, (body, _memory)) = (pieces.concat(), request(limits, 1, pieces));
+        let (sent, (body, _memory)) = (pieces.concat(), request(limits, 1, IngestImagesRequest::NAME, pieces));
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         assert_eq!(runtime.block_on(body.collect())?.to_bytes(), sent);
         Ok(limits.memory.used())
@@ -138,13 +175,31 @@ mod tests {
         assert_eq!(limits.memory.used(), 500 << 10, "what ended gave its part back");
     }
 
+    async fn passed_on(sent: Vec<u8>) -> Result<Bytes, Option<Reason>> {
+        let collected = request(&limits(), 1, "PutImagesRequest", vec![sent]).0.collect().await;
+        collected.map(|body| body.to_bytes()).map_err(|status| omma_common::error::reason_of(&status))
+    }
+
+    #[tokio::test]
+    async fn a_call_with_one_message_refuses_a_second() {
+        assert_eq!(passed_on(message(0).repeat(2)).await, Err(Some(Reason::InvalidArgument)));
+    }
+
+    #[tokio::test]
+    async fn a_compressed_message_counts_with_its_inflated_size() {
+        let framed = |packed: Vec<u8>| [&[1][..], &(packed.len() as u32).to_be_bytes(), &packed].concat();
+        let compressed = |bytes| framed(gzip::tests::gzip(&vec![7; bytes]));
+        assert_eq!(passed_on(compressed(99_999)).await.unwrap(), message(99_999));
+        assert_eq!(passed_on(compressed(2 << 20)).await, Err(Some(Reason::Overloaded)));
+        assert_eq!(passed_on(framed(vec![255; 20])).await.unwrap(), [0, 255, 255, 255, 255][..]);
+    }
+
     #[tokio::test]
     async fn messages_with_many_fields_wait_for_those_of_their_own_client() {
         let (limits, empty_images) = (limits(), [0x12, 0].repeat(8192));
-        // A second message does not return the permits of the first.
-        let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images, &message(0)].concat();
+        let sent = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
         let admit = |client| {
-            let (body, memory) = request(&limits, client, vec![sent.clone()]);
+            let (body, memory) = request(&limits, client, "PutImagesRequest", vec![sent.clone()]);
             body.collect().now_or_never().map(|_| memory)
         };
         let mut running = Vec::from_iter((0..99).map_while(|_| admit(1)));

@@ -6,6 +6,7 @@
 mod audit;
 mod call_time;
 mod caller;
+pub(crate) mod gzip;
 mod jwt;
 pub mod keys;
 mod layer;

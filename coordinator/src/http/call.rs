@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, HttpBody};
 use axum::http::HeaderMap;
+use axum::http::header::CONTENT_ENCODING;
 use axum::http::uri::PathAndQuery;
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, stream};
@@ -25,7 +26,7 @@ use super::failure::RestError;
 use super::form::{self, Form};
 use super::request::RestRequest;
 use super::response::{Answer, json_response};
-use crate::access::{Access, Caller, ClientId, ClientLimits, out_of_memory};
+use crate::access::{Access, Caller, ClientId, ClientLimits, gzip, out_of_memory};
 use crate::router::outcome_unknown;
 
 /// The services of the gRPC port, with the same layers.
@@ -101,19 +102,24 @@ impl Gateway {
         // A form is copied once while it is taken apart.
         let copies = if boundary.is_some() { 2 } else { 1 };
         let (mut memory, mut whole) = (self.limits.memory.guard(client.0), BytesMut::new());
+        let mut admit = |before: usize, more: usize| match before + more <= self.max_bytes {
+            true if memory.grow(more * copies) => Ok(()),
+            true => Err(out_of_memory(memory.total())),
+            false => Err(self.too_large("the body")),
+        };
         while let Some(data) = next_piece(&mut body).await? {
-            if whole.len() + data.len() > self.max_bytes {
-                return Err(self.too_large("the body"));
-            }
-            if !memory.grow(data.len() * copies) {
-                return Err(out_of_memory(memory.total()));
-            }
+            admit(whole.len(), data.len())?;
             whole.extend_from_slice(&data);
+        }
+        let mut whole = whole.freeze();
+        if is_gzip(&request.headers)? && !whole.is_empty() {
+            admit(0, gzip::declared_size(&whole))?;
+            whole = self.limits.compute(client, move || gzip::inflate(&whole, Vec::new())).await??.into();
         }
         let bytes = whole.len();
         match boundary {
-            Some(boundary) => request.form = Some(Form::parse(whole.freeze(), boundary).await?),
-            None => request.body = whole.freeze(),
+            Some(boundary) => request.form = Some(Form::parse(whole, boundary).await?),
+            None => request.body = whole,
         }
         self.parse(client, bytes, move || (make(&request), memory)).await?.0
     }
@@ -131,10 +137,23 @@ impl Gateway {
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Send + Sync + 'static,
     {
+        if is_gzip(headers)? {
+            return Err(
+                ApiError::field("Content-Encoding", "is not possible for a stream: send it uncompressed").into()
+            );
+        }
         let request = grpc_request(messages, headers, connection);
         let codec = ProstCodec::<Req, Res>::default();
         let mut client = client_of(self.services.clone());
         Ok(client.streaming(request, PathAndQuery::from_static(rpc), codec).await?.into_inner())
+    }
+}
+
+fn is_gzip(headers: &HeaderMap) -> Result<bool, ApiError> {
+    match headers.get(CONTENT_ENCODING).map(|encoding| encoding.as_bytes().to_ascii_lowercase()).as_deref() {
+        None | Some(b"identity") => Ok(false),
+        Some(b"gzip") => Ok(true),
+        Some(_) => Err(ApiError::field("Content-Encoding", "can only be gzip")),
     }
 }
 

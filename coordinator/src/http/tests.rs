@@ -219,3 +219,19 @@ async fn errors_name_what_is_wrong_in_a_body() {
     }
     assert!(arrived.lock().iter().all(|(_, bytes)| bytes.is_empty()), "{arrived:?}");
 }
+
+#[tokio::test]
+async fn a_body_in_gzip_is_inflated_within_the_limit() {
+    let key = new_key("key", &[Role::Read], &["*".to_owned()], None).unwrap();
+    let (api, arrived) = api(&[&key]);
+    let route = CALLS.routes.iter().find(|route| route.rpc.ends_with("/Search") && route.method == "POST").unwrap();
+    let ask = async |encoding: &str, body: &[u8]| {
+        let request = request(route, "", Some(&key)).header(header::CONTENT_ENCODING, encoding);
+        let body = Body::from(crate::access::gzip::tests::gzip(body));
+        error(api.clone().oneshot(request.body(body).unwrap()).await.unwrap()).await.1
+    };
+    assert_eq!(ask("gzip", br#"{"text": "a cat"}"#).await, "OVERLOADED");
+    assert!(arrived.lock()[0].1.windows(5).any(|bytes| bytes == b"a cat"));
+    assert_eq!(ask("gzip", &vec![b' '; 2 << 20]).await, "MESSAGE_TOO_LARGE");
+    assert_eq!(ask("br", b"{}").await, "INVALID_ARGUMENT");
+}

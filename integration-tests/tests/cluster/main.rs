@@ -26,6 +26,7 @@ mod folders;
 mod full_disk;
 mod full_memory;
 mod group_counts;
+mod gzip;
 mod home;
 mod hostile;
 mod https;
