@@ -1,0 +1,107 @@
+package omma
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"omma/ommav1"
+)
+
+// How long a server may wait for an event before it answers without one.
+const eventWait = 15 * time.Second
+
+// ErrEventsMissed means that some events after a cursor are not kept any more.
+var ErrEventsMissed = errors.New("omma: some events after the cursor are not kept any more")
+
+// A Subscription is a stored query. It has one of Picture, Text, ImageID and Embedding, or only a Filter: see [Query].
+type Subscription struct {
+	// Name is unique within the collection.
+	Name      string
+	Picture   []byte
+	Text      string
+	ImageID   string
+	Embedding []float32
+	Filter    Filter
+	// MinScore and MinRelevance say which images match. Without both, the least relevance is 0.5.
+	MinScore, MinRelevance *float32
+}
+
+// Subscribe creates a subscription, or fails with [ErrSubscriptionExists]. From then on, each write that creates or
+// changes a matching image makes one event, which is kept for seven days.
+func (c *Collection) Subscribe(ctx context.Context, s Subscription) error {
+	if s.Filter.err != nil {
+		return s.Filter.err
+	}
+	request := &ommav1.CreateSubscriptionRequest{
+		Collection: c.name, Subscription: s.Name, Picture: s.Picture, Text: s.Text, ImageId: s.ImageID,
+		Filter: s.Filter.encoded, MinScore: s.MinScore, MinRelevance: s.MinRelevance,
+	}
+	if s.Embedding != nil {
+		request.Embedding = &ommav1.Embedding{Values: s.Embedding}
+	}
+	_, err := c.subscriptions.CreateSubscription(ctx, request)
+	return err
+}
+
+// Unsubscribe deletes a subscription and its events.
+func (c *Collection) Unsubscribe(ctx context.Context, subscription string) error {
+	request := &ommav1.DeleteSubscriptionRequest{Collection: c.name, Subscription: subscription}
+	_, err := c.subscriptions.DeleteSubscription(ctx, request)
+	return err
+}
+
+// An Event says that an image has matched a subscription.
+type Event struct {
+	ImageID string
+	// Score, Relevance and Box are as in a [Hit].
+	Score     float32
+	Relevance *float32
+	Box       *Box
+	// Time is when the image was written.
+	Time time.Time
+	// Attributes and ImageDeleted describe the image at the time when the event is read.
+	Attributes   Attributes
+	ImageDeleted bool
+	// Cursor is for going on after this event. Store it once you have handled the event.
+	Cursor string
+}
+
+// Events iterates over the events of a subscription after a cursor, and then waits for new ones until the context ends.
+// An empty cursor means the oldest event that is kept.
+//
+// It outlasts an outage that is shorter than the client's timeout. It ends after any error but [ErrEventsMissed].
+func (c *Collection) Events(ctx context.Context, subscription, cursor string) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		request := &ommav1.ListEventsRequest{
+			Collection: c.name, Subscription: subscription, Cursor: cursor,
+			Wait: durationpb.New(eventWait), IncludeAttributes: true,
+		}
+		for {
+			// An outage may begin at the end of one wait, and be followed by another.
+			poll, cancel := context.WithTimeout(ctx, c.client.timeout+2*eventWait)
+			page, err := c.subscriptions.ListEvents(poll, request)
+			cancel()
+			if err != nil {
+				yield(Event{Cursor: request.Cursor}, err)
+				return
+			}
+			if page.Missed && !yield(Event{Cursor: request.Cursor}, ErrEventsMissed) {
+				return
+			}
+			for _, e := range page.Events {
+				event := Event{
+					ImageID: e.ImageId, Score: e.Score, Relevance: e.Relevance, Box: e.Box, Time: e.Time.AsTime(),
+					Attributes: DecodeAttributes(e.Attributes), ImageDeleted: e.ImageDeleted, Cursor: e.Cursor,
+				}
+				if !yield(event, nil) {
+					return
+				}
+			}
+			request.Cursor = page.Cursor
+		}
+	}
+}

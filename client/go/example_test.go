@@ -1,0 +1,134 @@
+package omma_test
+
+import (
+	"errors"
+	"fmt"
+	"log"
+
+	"omma"
+	"omma/ommav1"
+)
+
+func Example() {
+	client, err := omma.NewClient(endpoint)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	photos := client.Collection("photos")
+	if _, err := photos.Create(ctx, nil); err != nil && !errors.Is(err, omma.ErrCollectionExists) {
+		log.Fatal(err)
+	}
+	for _, id := range []string{"cat", "rocket"} {
+		if _, err := photos.Put(ctx, omma.NewImage{ID: id, Picture: photo(id)}); err != nil {
+			log.Fatal(err)
+		}
+	}
+	page, err := photos.Search(ctx, omma.Query{Text: "a cat", K: 1})
+	fmt.Println(page.IDs(), err)
+	// Output: [cat] <nil>
+}
+
+func ExampleCollection_Search() {
+	shop := newShop("pages")
+	query := omma.Query{Picture: photo("cup"), K: 1, Filter: omma.Where("price < $most", omma.Params{"most": 25})}
+	for range 2 {
+		page, err := shop.Search(ctx, query)
+		if err != nil {
+			log.Fatal(err)
+		}
+		for _, hit := range page.Hits {
+			fmt.Println(hit.ID, hit.Attributes["price"])
+		}
+		query.PageToken = page.NextPageToken
+	}
+	// Output:
+	// cup 20
+	// cat 10
+}
+
+func ExampleCollection_Update() {
+	shop := newShop("prices")
+	cup, err := shop.Get(ctx, "cup")
+	if err != nil {
+		log.Fatal(err)
+	}
+	// With the etag, a change that somebody else has made meanwhile is not overwritten.
+	halve := omma.Update{ID: "cup", Set: omma.Attributes{"price": cup.Attributes["price"].(int64) / 2}, IfMatch: cup.ETag}
+	_, err = shop.Update(ctx, halve)
+	fmt.Println(err)
+	_, err = shop.Update(ctx, halve)
+	fmt.Println(errors.Is(err, omma.ErrImageChanged))
+	// Output:
+	// <nil>
+	// true
+}
+
+func ExampleCollection_Upload() {
+	shop := newShop("uploads")
+	images := func(yield func(omma.NewImage) bool) {
+		for id, picture := range map[string][]byte{"kitten": photo("cat"), "notes": []byte("no picture")} {
+			if !yield(omma.NewImage{ID: id, Picture: picture}) {
+				return
+			}
+		}
+	}
+	for result, err := range shop.Upload(ctx, images) {
+		switch {
+		case errors.Is(err, omma.ErrInvalidPicture):
+			fmt.Println(result.ID, "skipped")
+		case err != nil:
+			log.Fatal(err)
+		default:
+			fmt.Println(result.ID, result.Effect)
+		}
+	}
+	// Unordered output:
+	// kitten created
+	// notes skipped
+}
+
+func ExampleCollection_Events() {
+	shop := newShop("events")
+	if err := shop.Subscribe(ctx, omma.Subscription{Name: "bargains", Filter: omma.Where("price < 5", nil)}); err != nil {
+		log.Fatal(err)
+	}
+	if _, err := shop.Update(ctx, omma.Update{ID: "rocket", Set: omma.Attributes{"price": 4.5}}); err != nil {
+		log.Fatal(err)
+	}
+	// A service stores event.Cursor, and passes it in place of "" after a restart.
+	for event, err := range shop.Events(ctx, "bargains", "") {
+		fmt.Println(event.ImageID, event.Attributes, err)
+		break
+	}
+	// Output: rocket map[price:4.5] <nil>
+}
+
+func ExampleAnd() {
+	shop := newShop("filters")
+	allowed, typedByUser := omma.IDs("cat", "cup"), "price < 15 or price > 25"
+	for image, err := range shop.List(ctx, omma.ListOptions{Filter: omma.And(allowed, omma.Where(typedByUser, nil))}) {
+		fmt.Println(image.ID, err)
+	}
+	// Output: cat <nil>
+}
+
+func ExampleError() {
+	_, err := client.Collection("No Name").Create(ctx, nil)
+	if failure, ok := errors.AsType[*omma.Error](err); ok {
+		for field := range failure.Fields {
+			fmt.Println(failure.Reason, field)
+		}
+	}
+	// Output: INVALID_ARGUMENT collection
+}
+
+func ExampleClient_Conn() {
+	newShop("winter")
+	collections := ommav1.NewCollectionServiceClient(client.Conn())
+	if _, err := collections.SetAlias(ctx, &ommav1.SetAliasRequest{Alias: "season", Collection: "winter"}); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(client.Collection("season").Count(ctx, omma.Filter{}))
+	// Output: 3 <nil>
+}

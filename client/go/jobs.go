@@ -1,0 +1,67 @@
+package omma
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"omma/ommav1"
+)
+
+// ErrJobStopped means that a job has failed or was cancelled. What it has done stays done.
+var ErrJobStopped = errors.New("omma: the job has stopped")
+
+// UpdateMatching sets and removes attributes of all images that satisfy the filter, which must not be the zero Filter.
+// It starts a job and waits as [Client.Wait] does. The job's DoneCount is the number of changed images, and its
+// SkippedCount that of those whose attributes would have exceeded a limit.
+func (c *Collection) UpdateMatching(ctx context.Context, filter Filter, set Attributes, remove ...string) (*ommav1.Job, error) {
+	encoded, err := encodeAttributes(set)
+	if err := cmp.Or(err, filter.err); err != nil {
+		return nil, err
+	}
+	request := &ommav1.UpdateMatchingImagesRequest{Collection: c.name, Filter: filter.encoded, Set: encoded, Remove: remove}
+	answer, err := c.images.UpdateMatchingImages(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return c.client.Wait(ctx, answer.Job)
+}
+
+// DeleteMatching deletes all images that satisfy the filter, which must not be the zero Filter. It starts a job and
+// waits as [Client.Wait] does. The job's DoneCount is the number of deleted images.
+func (c *Collection) DeleteMatching(ctx context.Context, filter Filter) (*ommav1.Job, error) {
+	if filter.err != nil {
+		return nil, filter.err
+	}
+	request := &ommav1.DeleteMatchingImagesRequest{Collection: c.name, Filter: filter.encoded}
+	answer, err := c.images.DeleteMatchingImages(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return c.client.Wait(ctx, answer.Job)
+}
+
+// Wait waits until a job has done all that it can, or fails with [ErrJobStopped]. It returns the job's latest state, also
+// with an error. If the context ends first, the job goes on.
+func (c *Client) Wait(ctx context.Context, job *ommav1.Job) (*ommav1.Job, error) {
+	for wait := minPause; ; wait = min(2*wait, time.Second) {
+		switch job.GetState() {
+		case ommav1.JobState_JOB_STATE_DONE, ommav1.JobState_JOB_STATE_WAITING:
+			return job, nil
+		case ommav1.JobState_JOB_STATE_FAILED:
+			return job, fmt.Errorf("%w: job %d has failed: %s", ErrJobStopped, job.JobId, job.LastError)
+		case ommav1.JobState_JOB_STATE_CANCELLED:
+			return job, fmt.Errorf("%w: job %d was cancelled", ErrJobStopped, job.JobId)
+		}
+		if err := sleep(ctx, wait); err != nil {
+			return job, typed(err)
+		}
+		answer, err := ommav1.NewJobServiceClient(c.conn).GetJob(ctx, &ommav1.GetJobRequest{JobId: job.GetJobId()})
+		if err != nil {
+			return job, err
+		}
+		job = answer.Job
+	}
+}

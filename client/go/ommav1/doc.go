@@ -1,0 +1,2 @@
+// Package ommav1 has the generated messages and stubs of Omma's gRPC API.
+package ommav1

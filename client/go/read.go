@@ -1,0 +1,124 @@
+package omma
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"omma/ommav1"
+)
+
+// An Image is what Omma keeps of a picture.
+type Image struct {
+	ID         string
+	Attributes Attributes
+	// FileAttributes are what the file knows, such as taken, camera and width.
+	FileAttributes Attributes
+	// Fields has computed values, such as omma.colours.
+	Fields Attributes
+	// ETag changes with the picture and the attributes.
+	ETag string
+	// CreateTime is when an image with this id was first stored.
+	CreateTime time.Time
+	// Thumbnail is a small JPEG, with [IncludeThumbnail].
+	Thumbnail []byte
+	// Embeddings are by the names of their fields, with [IncludeEmbeddings].
+	Embeddings map[string][]float32
+}
+
+// An Include names a large part of an [Image], which is only returned on request.
+type Include int
+
+// The large parts.
+const (
+	IncludeThumbnail Include = iota + 1
+	IncludeEmbeddings
+)
+
+func decodeImage(image *ommav1.Image) Image {
+	embeddings := map[string][]float32{}
+	for field, embedding := range image.GetEmbeddings() {
+		embeddings[field] = embedding.GetValues()
+	}
+	return Image{
+		ID:             image.GetId(),
+		Attributes:     DecodeAttributes(image.GetAttributes()),
+		FileAttributes: DecodeAttributes(image.GetFileAttributes()),
+		Fields:         DecodeAttributes(image.GetFields()),
+		ETag:           image.GetEtag(),
+		CreateTime:     image.GetCreateTime().AsTime(),
+		Thumbnail:      image.GetThumbnail(),
+		Embeddings:     embeddings,
+	}
+}
+
+// Get returns an image, or fails with [ErrImageNotFound].
+func (c *Collection) Get(ctx context.Context, id string, include ...Include) (Image, error) {
+	answer, err := c.images.GetImage(ctx, &ommav1.GetImageRequest{
+		Collection: c.name, Id: id,
+		IncludeThumbnail:  slices.Contains(include, IncludeThumbnail),
+		IncludeEmbeddings: slices.Contains(include, IncludeEmbeddings),
+	})
+	if err != nil {
+		return Image{}, err
+	}
+	return decodeImage(answer.Image), nil
+}
+
+// ListOptions choose the images of [Collection.List]. The zero value means all, ordered by id.
+type ListOptions struct {
+	Filter   Filter
+	IDPrefix string
+	// Order is by a number or a time. Images that lack it are not listed.
+	Order   *ommav1.ImageOrder
+	Include []Include
+	// PageSize is the number of images that one call fetches: up to 1000; 0 means 100.
+	PageSize int32
+}
+
+// List iterates over images, and fetches them page by page. It ends after an error.
+func (c *Collection) List(ctx context.Context, options ListOptions) iter.Seq2[Image, error] {
+	return paged("", func(token string) ([]Image, string, error) {
+		if options.Filter.err != nil {
+			return nil, "", options.Filter.err
+		}
+		answer, err := c.images.ListImages(ctx, &ommav1.ListImagesRequest{
+			Collection: c.name, Filter: options.Filter.encoded, IdPrefix: options.IDPrefix, Order: options.Order,
+			PageSize: options.PageSize, PageToken: token,
+			IncludeThumbnail:  slices.Contains(options.Include, IncludeThumbnail),
+			IncludeEmbeddings: slices.Contains(options.Include, IncludeEmbeddings),
+		})
+		return each(answer.GetImages(), decodeImage), answer.GetNextPageToken(), err
+	})
+}
+
+// Count returns the number of images that satisfy the filter.
+func (c *Collection) Count(ctx context.Context, filter Filter) (int64, error) {
+	if filter.err != nil {
+		return 0, filter.err
+	}
+	answer, err := c.images.CountImages(ctx, &ommav1.CountImagesRequest{Collection: c.name, Filter: filter.encoded})
+	return int64(answer.GetImageCount()), err
+}
+
+func paged[T any](first string, fetch func(token string) (page []T, next string, err error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for token := first; ; {
+			page, next, err := fetch(token)
+			if err != nil {
+				var none T
+				yield(none, err)
+				return
+			}
+			for _, item := range page {
+				if !yield(item, nil) {
+					return
+				}
+			}
+			if token = next; token == "" {
+				return
+			}
+		}
+	}
+}

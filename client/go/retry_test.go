@@ -1,0 +1,105 @@
+package omma_test
+
+import (
+	"context"
+	"crypto/tls"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"omma"
+	"omma/ommav1"
+)
+
+func TestRetriesKeepTheRequestIDAndNewCallsDoNot(t *testing.T) {
+	var ids []string
+	images := ommav1.NewImageServiceClient(fake(t, func(call int32, s grpc.ServerStream) error {
+		equal(t, metadata.ValueFromIncomingContext(s.Context(), "authorization"), []string{"Bearer secret"})
+		ids = append(ids, receive[ommav1.DeleteImagesRequest](s).RequestId)
+		// More failures than a server gets that was never reached.
+		if call <= 5 {
+			return errBroken
+		}
+		return s.SendMsg(&ommav1.DeleteImagesResponse{})
+	}, omma.WithAPIKey("secret\n")).Conn())
+	request := &ommav1.DeleteImagesRequest{}
+	must(images.DeleteImages(ctx, request))
+	must(images.DeleteImages(ctx, request))
+	must(images.DeleteImages(ctx, &ommav1.DeleteImagesRequest{RequestId: "mine"}))
+	equal(t, slices.Compact(slices.Clone(ids)), []string{ids[0], ids[6], "mine"})
+}
+
+func TestRefusedImagesAreRetriedAndTheOthersKeepTheirResults(t *testing.T) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c := fake(t, func(call int32, s grpc.ServerStream) error {
+		if call == 3 {
+			cancel()
+		}
+		results := []*ommav1.PutResult{refused, refused, refused}
+		results[min(call-1, 1)] = created
+		return s.SendMsg(&ommav1.UpdateAttributesResponse{Results: results})
+	}).Collection("c")
+	results, err := c.Update(ctx, omma.Update{ID: "a"}, omma.Update{ID: "b"}, omma.Update{ID: "c"})
+	equal(t, results[:2], []omma.Result{{ID: "a", Effect: omma.Created}, {ID: "b", Effect: omma.Created}})
+	is(t, results[2].Err, context.Canceled)
+	is(t, err, omma.ErrOverloaded)
+}
+
+func TestCallsEndIfWaitingCannotHelp(t *testing.T) {
+	tooLarge := func(int32, grpc.ServerStream) error { return status.Error(codes.ResourceExhausted, "too large") }
+	broken := func(int32, grpc.ServerStream) error { return errBroken }
+	nowhere := must(omma.NewClient("http://127.0.0.1:1"))
+	defer nowhere.Close()
+	for code, client := range map[codes.Code]*omma.Client{
+		codes.ResourceExhausted: fake(t, tooLarge),
+		codes.DeadlineExceeded:  fake(t, broken, omma.WithTimeout(50*time.Millisecond)),
+		codes.Unavailable:       nowhere,
+	} {
+		_, err := client.Collection("c").Get(ctx, "a")
+		equal(t, status.Code(err), code)
+		var ids []string
+		for result, err := range client.Collection("c").Upload(ctx, slices.Values([]omma.NewImage{{ID: "a"}})) {
+			equal(t, status.Code(err), code)
+			ids = append(ids, result.ID)
+		}
+		equal(t, ids, []string{"a", ""})
+	}
+}
+
+func TestTheEndpointMustSayWhetherItHasTLS(t *testing.T) {
+	for _, endpoint := range []string{"localhost:7700", "http://localhost:7700"} {
+		_, err := omma.NewClient(endpoint, omma.WithTLS(&tls.Config{}))
+		is(t, err, omma.ErrInvalidArgument)
+	}
+}
+
+func TestEventsGoOnAtTheirCursorAndTellOfAGap(t *testing.T) {
+	c := fake(t, func(call int32, s grpc.ServerStream) error {
+		next := receive[ommav1.ListEventsRequest](s).Cursor + "+"
+		if call == 2 {
+			return errBroken
+		}
+		return s.SendMsg(&ommav1.ListEventsResponse{Events: []*ommav1.Event{{Cursor: next}}, Cursor: next, Missed: call == 1})
+	}).Collection("c")
+	var seen []any
+	for event, err := range c.Events(ctx, "s", "0") {
+		if seen = append(seen, event.Cursor, err); len(seen) == 6 {
+			break
+		}
+	}
+	equal(t, seen, []any{"0", omma.ErrEventsMissed, "0+", nil, "0++", nil})
+}
+
+func TestAFailedJobIsAnError(t *testing.T) {
+	job, err := fake(t, func(_ int32, s grpc.ServerStream) error {
+		return s.SendMsg(&ommav1.GetJobResponse{Job: &ommav1.Job{State: ommav1.JobState_JOB_STATE_FAILED, DoneCount: 3}})
+	}).Wait(ctx, &ommav1.Job{State: ommav1.JobState_JOB_STATE_RUNNING})
+	is(t, err, omma.ErrJobStopped)
+	equal(t, job.DoneCount, 3)
+}
