@@ -11,10 +11,12 @@ from pathlib import Path
 
 import home
 import pytest
-from pages import DOCS, blocks, chapters
+from pages import DOCS, ROOT, blocks, chapters
 from program import ENVIRONMENT, OMMA, server
 
 REAL_MODELS = bool(os.environ.get("CHECK_REAL_MODELS"))
+# scripts/check-stubs sets this, and provides the tools of that page.
+STUBS = bool(os.environ.get("CHECK_STUBS"))
 
 
 class Network:
@@ -33,6 +35,8 @@ class Network:
 
 def runs(page):
     """The pages for Docker and Kubernetes need those; deploy/kind/try is their test."""
+    if page.stem == "stubs":
+        return STUBS
     is_local = page.parent == DOCS and not page.name.startswith(("kubernetes", "containers"))
     return is_local and any(block.language == "sh" and not block.directive.startswith("skip") for block in blocks(page))
 
@@ -52,7 +56,7 @@ def run(script, folder):
     command = ["bash", "-c", f'source "$0"\n{script}', Path(__file__).with_name("directives.sh")]
     with subprocess.Popen(command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, start_new_session=True) as shell:
         try:
-            assert shell.wait(timeout=1800 if REAL_MODELS else 300) == 0, "a command has failed: see the output"
+            assert shell.wait(timeout=1800 if REAL_MODELS or STUBS else 300) == 0, "a command has failed: see the output"
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
@@ -85,5 +89,6 @@ def test_the_commands_succeed(page, homes):
     if page.stem == "cluster" and REAL_MODELS:
         # The reader brings this model along from the first steps.
         before += "omma collection add-model photos siglip2\n"
+    after = (ROOT / "integration-tests/stubs/calls.sh").read_text() if page.stem == "stubs" else ""
     with server(folder / "omma-data", network.grpc, network.shard, network.http):
-        run(network.adapt(before + script_of(page)), folder)
+        run(network.adapt(f"{before}{script_of(page)}\n{after}"), folder)

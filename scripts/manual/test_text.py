@@ -5,6 +5,7 @@ import re
 
 import plots
 import pytest
+import reasons
 from pages import BLOCK, DOCS, ROOT, SUMMARY, blocks, chapters
 from program import help_of, subcommands
 
@@ -54,6 +55,10 @@ def test_the_repository_has_the_files(page):
     folders = r"\.ci|cli|client|common|coordinator|deploy|docs|helm|integration-tests|proto|scripts|shard"
     paths = re.findall(rf"(?<!\S)(?:{folders})/[a-z0-9_./-]+", "\n".join(code_lines(page)))
     assert not [path for path in paths if not (ROOT / path).exists()]
+
+
+def test_the_table_has_all_reasons():
+    assert reasons.PAGE.read_text() == reasons.page(), "run scripts/manual/reasons.py"
 
 
 def test_every_page_is_in_the_summary():

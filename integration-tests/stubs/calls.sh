@@ -1,0 +1,20 @@
+# shellcheck shell=bash disable=SC2016
+# Runs after the commands of docs/stubs.md, in their shell. Stubs may compile and still fail at their start, so each makes a call.
+cp ~/omma/integration-tests/stubs/call.* ~/omma/client/go/go.{mod,sum} .
+go mod edit -module stubs
+npm install tsx@4.20.6
+prints COLLECTION_NOT_FOUND 'go run call.go 127.0.0.1:7700 "$(cat retry.json)"'
+prints COLLECTION_NOT_FOUND 'npx tsx call.ts 127.0.0.1:7700'
+prints image_count 'PYTHONPATH=gen python call.py 127.0.0.1:7700 "$(cat retry.json)"'
+
+# buf sees only the public files, and they need no others.
+buf generate proto --output all
+buf generate proto --path proto/omma/v1 --output chosen
+diff -r all chosen
+
+buf generate proto --template '{"version": "v2",
+    "managed": {"enabled": true, "override": [{"file_option": "go_package_prefix", "value": "stubs/managed"}]},
+    "plugins": [{"local": "protoc-gen-go", "out": "managed", "opt": "paths=source_relative"},
+                {"local": "protoc-gen-go-grpc", "out": "managed", "opt": "paths=source_relative"}]}'
+sed -i 's|stubs/gen/omma/ommav1|stubs/managed/omma/v1|' call.go
+prints COLLECTION_NOT_FOUND 'go run call.go 127.0.0.1:7700 "$(cat retry.json)"'
