@@ -76,8 +76,19 @@ jobs:
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: "images-${{ matrix.runner }}", path: target/dist/images, if-no-files-found: error, retention-days: 7 }
 
+  clients:
+    needs: version
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with: { persist-credentials: false }
+      - run: scripts/release/clients
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: { name: clients, path: target/dist/files, if-no-files-found: error, retention-days: 7 }
+
   assemble:
-    needs: programs
+    needs: [programs, clients]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
@@ -85,6 +96,8 @@ jobs:
         with: { persist-credentials: false }
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with: { pattern: "programs-*", merge-multiple: true, path: target/dist/files }
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with: { name: clients, path: target/dist/files }
       - run: scripts/release/assemble "$REGISTRY"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: { name: files, path: target/dist/files, if-no-files-found: error, retention-days: 7 }

@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 SCRIPTS = ROOT / "scripts/release"
 HELM, CRANE = os.environ["HELM"], os.environ["CRANE"]
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+CLIENTS = [f"omma-go-{VERSION}.tar.gz", f"omma-proto-{VERSION}.tar.gz", f"omma-typescript-{VERSION}.tgz"]
 BOTH = ["amd64", "arm64"]
 IMAGES = {"coordinator": BOTH, "shard": BOTH, "shard-cuda": ["amd64"], "cli": BOTH}
 
@@ -54,8 +55,8 @@ def files(dist) -> Path:
     targets = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu", "aarch64-apple-darwin"]
     names = [f"{target}.{extension}" for target in targets for extension in ("tar.gz", "cdx.json")]
     names += [f"py3-none-{tag}.whl" for tag in ("manylinux_2_28_x86_64", "manylinux_2_28_aarch64", "macosx_14_0_arm64")]
-    for name in names:
-        (dist / f"files/omma-{VERSION}-{name}").write_text(name)
+    for name in [*CLIENTS, *(f"omma-{VERSION}-{name}" for name in names)]:
+        (dist / "files" / name).write_text(name)
     return dist / "files"
 
 
@@ -111,6 +112,18 @@ def test_an_archive_runs_a_cluster_and_has_the_licence_of_every_crate(dist, tmp_
     crates = {f"{component['name']} {component['version']}" for component in components if "hashes" in component}
     assert crates and crates <= set(licences.splitlines())
     assert "Tokio Contributors" in licences and "WordNet" in licences
+
+
+def test_the_archives_of_the_clients_work_without_the_repository(dist, tmp_path):
+    run(SCRIPTS / "clients")
+    go, proto, typescript = (dist / "files" / name for name in CLIENTS)
+    for archive in (go, proto):
+        run("tar", "-xf", archive, cwd=tmp_path)
+    run("go", "build", "./...", cwd=tmp_path / f"omma-go-{VERSION}")
+    for module in (".", "details"):
+        run(os.environ["BUF"], "build", module, cwd=tmp_path / f"omma-proto-{VERSION}")
+    run("npm", "install", "--prefix", tmp_path, "--no-audit", typescript)
+    run("node", "--input-type=module", "--eval", "import { OmmaError } from 'omma'", cwd=tmp_path)
 
 
 def test_the_checksums_cover_every_file(files):
