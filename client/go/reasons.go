@@ -119,7 +119,3 @@ const (
 	// A bug in Omma.
 	ErrInternal Reason = "INTERNAL"
 )
-const (
-	ErrImageHasPicture Reason = "IMAGE_HAS_PICTURE"
-	ErrConditionNotMet Reason = "CONDITION_NOT_MET"
-)
