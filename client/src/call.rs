@@ -7,7 +7,6 @@ use std::time::Duration;
 use omma_common::deadline::Deadline;
 use omma_common::retry::Backoff;
 use omma_common::rpc_span::RpcSpan;
-use omma_proto::v1::SessionToken;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
 use omma_proto::v1::collection_service_client::CollectionServiceClient;
@@ -17,6 +16,7 @@ use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::model_service_client::ModelServiceClient;
 use omma_proto::v1::search_service_client::SearchServiceClient;
 use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
+use omma_proto::v1::{PutResult, SessionToken};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -27,7 +27,7 @@ use uuid::Uuid;
 
 use crate::connect::Builder;
 use crate::error::{ClientError, Origin};
-use crate::retry::decide;
+use crate::retry::{decide, first_retryable};
 use crate::session::Session;
 
 #[derive(Debug, Clone)]
@@ -178,31 +178,53 @@ impl Omma {
         F: Fn(Request<M>) -> R,
         R: Future<Output = Result<Response<T>, Status>>,
     {
+        self.call_batch(rpc, message, send, |_| &[]).await
+    }
+
+    /// Like [`Omma::call`], for a write with `results` for single images. It is also retried if that may help one of them. The
+    /// whole message is sent again, because only its request id keeps an image with an unknown outcome from being written twice.
+    /// If retries end in an error, the last answer is returned, which says what is stored.
+    pub(crate) async fn call_batch<M, T, F, R>(
+        &self,
+        rpc: &'static str,
+        message: M,
+        send: F,
+        results: fn(&T) -> &[PutResult],
+    ) -> Result<T, ClientError>
+    where
+        M: Clone,
+        F: Fn(Request<M>) -> R,
+        R: Future<Output = Result<Response<T>, Status>>,
+    {
         let mut traced = RpcSpan::client(rpc, &self.address);
         let Settings { timeout, tries: most_tries, waits_for_restart, .. } = self.settings;
         let waits_for_restart = waits_for_restart && self.has_succeeded.load(Ordering::Relaxed);
         let repeated = async move {
             let deadline = Deadline::after(timeout);
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
-            let (mut tries, mut last) = (0, None);
+            let (mut tries, mut last, mut partial) = (0, None, None);
             loop {
                 tries += 1;
                 let sent = send(deadline.request(message.clone()));
                 let error = match tokio::time::timeout_at(deadline.instant(), sent).await {
                     Ok(Ok(response)) => {
                         self.has_succeeded.store(true, Ordering::Relaxed);
-                        return Ok(response.into_inner());
+                        let answer = response.into_inner();
+                        let Some(error) = first_retryable(results(&answer)) else { return Ok(answer) };
+                        partial = Some(answer);
+                        Some(error)
                     }
                     Ok(Err(status)) => Some(ClientError::from(status)).filter(|error| !error.is_timeout()),
                     Err(_) => None,
                 };
                 let Some(error) = error else {
-                    return Err(ClientError::deadline_exceeded(format!("no answer within {timeout:?}"), last));
+                    return partial
+                        .ok_or_else(|| ClientError::deadline_exceeded(format!("no answer within {timeout:?}"), last));
                 };
                 let is_restarting = waits_for_restart && error.origin() == Origin::Transport;
                 let most_tries = if is_restarting { u32::MAX } else { most_tries };
                 let Some(wait) = decide(&error, tries, most_tries, backoff.next_wait(), deadline.left()) else {
-                    return Err(error);
+                    return partial.ok_or(error);
                 };
                 last = Some(error);
                 tokio::time::sleep(wait).await;

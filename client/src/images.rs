@@ -70,12 +70,12 @@ impl PutOutcome {
 }
 
 impl Omma {
-    /// Stores 1 to 256 images. The outcomes have the same order. If the timeout is too short for all pictures, those that are
-    /// done are stored. The errors of the others have [`ClientError::retry_after`]: send them again.
+    /// Stores 1 to 256 images. The outcomes have the same order. Images with a temporary error are retried. Those that are
+    /// still not known to be stored when the retries end have an error with [`ClientError::retry_after`].
     pub async fn put_images(&self, collection: &str, images: Vec<NewImage>) -> Result<Vec<PutOutcome>, ClientError> {
         let request = PutImagesRequest { collection: collection.to_owned(), images, request_id: new_request_id() };
         let send = |request| async move { self.images().put_images(request).await };
-        let response = self.call("PutImages", request, send).await?;
+        let response = self.call_batch("PutImages", request, send, |answer| &answer.results).await?;
         self.remember(response.session_token.as_ref());
         Ok(response.results.into_iter().map(PutOutcome::from_result).collect())
     }

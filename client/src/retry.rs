@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use omma_common::error::Reason;
+use omma_proto::v1::PutResult;
 use tonic::Code;
 
 use crate::error::{ClientError, Origin};
@@ -18,6 +19,12 @@ pub(crate) fn wait_before_retry(error: &ClientError) -> Option<Duration> {
         Code::Unavailable | Code::ResourceExhausted | Code::Aborted => error.retry_after(),
         _ => None,
     }
+}
+
+/// The error of the first image that a retry may help.
+pub(crate) fn first_retryable(results: &[PutResult]) -> Option<ClientError> {
+    let mut errors = results.iter().filter_map(|result| ClientError::from_rpc(result.error.as_ref()));
+    errors.find(|error| wait_before_retry(error).is_some())
 }
 
 /// Delay before the next attempt; `None`: give up. `tries` attempts were made, and `limit` are allowed. If the server

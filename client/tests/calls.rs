@@ -83,6 +83,22 @@ async fn unavailable_calls_are_retried_a_limited_number_of_times() {
 }
 
 #[tokio::test]
+async fn an_image_with_a_temporary_error_is_retried_with_its_request_id() {
+    let (server, omma) = start(Faults { unknown_outcomes: 2, ..Faults::default() }).await;
+    omma.create_collection("c", None).await.unwrap();
+    let images = |ids: [&str; 2]| ids.map(|id| image_from_embedding(id, vec![1.0; DIMENSION])).to_vec();
+    let outcomes = omma.put_images("c", images(["a", "b"])).await.unwrap();
+    assert!(outcomes.iter().all(|o| matches!(o.result, Ok(PutEffect::Created))), "{outcomes:?}");
+
+    server.state.lock().faults.unknown_outcomes = 10;
+    let impatient = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
+    let outcomes = impatient.put_images("c", images(["c", "d"])).await.unwrap();
+    assert!(matches!(outcomes[0].result, Ok(PutEffect::Created)), "{outcomes:?}");
+    assert_eq!(outcomes[1].result.as_ref().unwrap_err().reason(), Some(Reason::OutcomeUnknown));
+    assert_eq!(server.state.lock().faults.unknown_outcomes, 7);
+}
+
+#[tokio::test]
 async fn the_deadline_travels_to_the_server() {
     let (server, omma) = start(Faults::default()).await;
     omma.create_collection("c", None).await.unwrap();

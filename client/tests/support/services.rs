@@ -180,7 +180,13 @@ impl ImageService for Shared {
         let mut state = self.lock();
         maybe_unavailable(&mut state)?;
         state.store.get(&r.collection)?;
-        let results = r.images.into_iter().map(|i| put_one(&mut state, &r.collection, i, &r.request_id)).collect();
+        let mut results: Vec<_> =
+            r.images.into_iter().map(|i| put_one(&mut state, &r.collection, i, &r.request_id)).collect();
+        if let Some(last) = results.last_mut().filter(|_| state.faults.unknown_outcomes > 0) {
+            state.faults.unknown_outcomes -= 1;
+            (last.effect, last.error) =
+                (0, Some(ApiError::new(Reason::OutcomeUnknown, "the leader died").to_rpc_status()));
+        }
         Ok(Response::new(PutImagesResponse { results, session_token: token(&state) }))
     }
 
