@@ -23,13 +23,16 @@ const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 
 /// What pages of other web sites may send and see.
-const SHARED: [(HeaderName, &str); 4] = [
+const SHARED: [(HeaderName, &str); 5] = [
     (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, PUT, POST, PATCH, DELETE"),
     (
         header::ACCESS_CONTROL_ALLOW_HEADERS,
-        "authorization, content-type, grpc-timeout, idempotency-key, omma-session-token",
+        "authorization, content-type, grpc-timeout, idempotency-key, if-match, if-none-match, last-event-id, \
+         omma-session-token, traceparent, tracestate",
     ),
     (header::ACCESS_CONTROL_EXPOSE_HEADERS, "omma-session-token, retry-after"),
+    // Otherwise browsers ask again after five seconds. The origin of each request is checked anyway.
+    (header::ACCESS_CONTROL_MAX_AGE, "600"),
     (RESOURCE_POLICY, "cross-origin"),
 ];
 
