@@ -30,7 +30,9 @@ def use_generated_client(url: str, picture: Path) -> None:
     subprocess.run([TOOLS / "openapi-python-client", *generate], check=True, stdout=subprocess.DEVNULL)
     sys.path.insert(0, os.getcwd())
     from generated import Client, models, types
-    from generated.api.default import create_collection, list_images, put_image, search, set_alias
+    from generated.api.collection import create_collection, set_alias
+    from generated.api.image import list_images, put_image
+    from generated.api.search import search
 
     client = Client(base_url=url)
     made = create_collection.sync("photos", client=client, body=models.CreateCollectionBody(quantization=models.Quantization.I8))

@@ -21,7 +21,7 @@ def type_of(schema):
         case {"$ref": path}:
             return link(path.rpartition("/")[2])
         case {"anyOf": choices} | {"oneOf": choices}:
-            return " or ".join(type_of(choice) for choice in choices if choice != {"type": "null"})
+            return " or ".join(type_of(choice) for choice in choices)
         case {"enum": values}:
             return " or ".join(f"`{value}`" for value in values)
         case {"items": item}:
@@ -32,8 +32,6 @@ def type_of(schema):
             return f"map to {type_of(value)}"
         case {"contentEncoding": name} | {"format": name} | {"type": str(name)}:
             return name
-        case {"type": names}:
-            return " or ".join(name for name in names if name != "null")
     raise ValueError(f"unknown kind of schema: {schema}")
 
 

@@ -2,6 +2,7 @@
 //! descriptions are the comments in the protocol's files.
 
 use axum::http::Method;
+use omma_common::error::Reason;
 use omma_common::limits::MAX_REQUEST_ID_BYTES;
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
@@ -14,6 +15,9 @@ use super::request::SESSION;
 
 const JSON: &str = "application/json";
 const LINES: &str = "application/x-ndjson";
+const ABOUT: &str = "Finds images by pictures, words and attributes. A request has 30 s, unless a header such as \
+                     `Grpc-Timeout: 200S` says otherwise. Repeat it after the status 429 or 503, when `Retry-After` has passed, \
+                     and a write with the same `Idempotency-Key`.";
 
 pub(super) fn document(routes: &[Route]) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|s| s.definitions_path = "/components/schemas".into());
@@ -23,16 +27,45 @@ pub(super) fn document(routes: &[Route]) -> Value {
     }
     let mut schemas = generator.take_definitions(true);
     schemas.values_mut().for_each(join_values);
-    json!({
+    // `Failure` does not refer to it, because generated clients would refuse the reasons of a newer server.
+    let reasons: Vec<_> = Reason::ALL.iter().map(|reason| reason.name()).collect();
+    let description = "The values of `reason` in a `Failure`. Later versions may add more.";
+    schemas.insert("Reason".into(), json!({ "type": "string", "enum": reasons, "description": description }));
+    let mut document = json!({
         "openapi": "3.1.0",
-        "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION") },
+        "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION"), "description": ABOUT },
         "security": [{}, { "key": [] }],
         "paths": paths,
         "components": {
             "securitySchemes": { "key": { "type": "http", "scheme": "bearer" } },
             "schemas": schemas,
         },
-    })
+    });
+    remove_nulls(&mut document);
+    document
+}
+
+/// schemars lets each `Option` be null. But absent values are left out, and typed clients would have to check for both.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        Value::Object(schema) => {
+            schema.retain(|_, value| !value.is_null());
+            if let Some(kind) = schema.get_mut("type").filter(|kind| kind[1] == "null") {
+                *kind = kind[0].take();
+            }
+            if let Some(Value::Array(alternatives)) = schema.get_mut("anyOf") {
+                alternatives.retain(|alternative| alternative["type"] != "null");
+                if let [Value::Object(only)] = alternatives.as_slice() {
+                    let only = only.clone();
+                    schema.remove("anyOf");
+                    schema.extend(only);
+                }
+            }
+            schema.values_mut().for_each(remove_nulls);
+        }
+        _ => {}
+    }
 }
 
 /// Makes one `enum` of the alternatives of which each is a name with its comment. Generators of clients stumble over those.
@@ -60,6 +93,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let mut operation = json!({
         "operationId": if endpoint.name.is_empty() { route.rpc.rsplit('/').next() } else { Some(endpoint.name) },
         "description": endpoint.description.unwrap_or(route.description),
+        "tags": [route.rpc.split(['.', '/']).find_map(|part| part.strip_suffix("Service"))],
         "parameters": parameters(route, generator),
         "responses": {
             "200": { "description": "Done.", "content": answer },
@@ -79,12 +113,6 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
         .path_parameters()
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schemas[name] }));
     let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
-        // A parameter is left out, and never null.
-        if let Some(given) = schema.pointer("/anyOf/0").cloned() {
-            schema = given;
-        } else if let Some(given) = schema.pointer("/type/0").cloned() {
-            schema["type"] = given;
-        }
         schema.as_object_mut().map(|schema| schema.remove("default"));
         json!({ "name": name, "in": "query", "schema": schema })
     });

@@ -1,15 +1,16 @@
 //! Attributes as plain JSON: `"red"`, `5`, `0.5`, `true`, `["cat", "dog"]`, and a time as
 //! `{"time": "2024-05-01T12:00:00Z"}`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Serialize, Serializer};
 
 use super::bounded::{BoundedMap, list};
-use super::schema;
 use crate::attributes::{boolean, float, integer, parse_timestamp, string, strings, timestamp};
 use crate::v1::AttributeValue;
 use crate::v1::attribute_value::Kind;
@@ -22,14 +23,22 @@ pub fn attributes<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String,
     from.deserialize_map(BoundedMap::<_, MOST_ATTRIBUTES>(std::marker::PhantomData))
 }
 
-schema!(AttributeValue, { "anyOf": [
-    { "type": "string" },
-    { "type": "integer" },
-    { "type": "number" },
-    { "type": "boolean" },
-    { "type": "array", "items": { "type": "string" } },
-    { "type": "object", "properties": { "time": { "type": "string", "format": "date-time" } }, "required": ["time"] },
-] });
+impl JsonSchema for AttributeValue {
+    fn schema_name() -> Cow<'static, str> {
+        "AttributeValue".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "description": "A text, a number, a boolean, a list of texts, or a time.", "anyOf": [
+            { "type": "string" },
+            { "type": "integer" },
+            { "type": "number" },
+            { "type": "boolean" },
+            { "type": "array", "items": { "type": "string" } },
+            { "type": "object", "properties": { "time": { "type": "string", "format": "date-time" } }, "required": ["time"] },
+        ] })
+    }
+}
 
 impl Serialize for AttributeValue {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
