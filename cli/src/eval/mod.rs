@@ -1,44 +1,43 @@
 //! `omma eval`: measures how well a collection finds images of the same class.
 
+mod labels;
 mod measure;
 mod models;
 mod report;
 mod run;
 mod worst;
 
-use std::collections::HashMap;
 use std::path::PathBuf;
 
 use clap::Args;
+pub(crate) use labels::read_labels;
 use measure::Labels;
 use models::Combination;
 use omma_common::limits::MAX_K;
-use omma_sync::read_column;
-use report::{as_json, as_tables};
+use report::{as_json, as_table};
 use run::{Outcome, Variant};
 use serde_json::json;
 
 use crate::args::InCollection;
 use crate::commands::Context;
 use crate::commands::search::number;
-use crate::exit::{CliError, blocking};
+use crate::exit::CliError;
 use crate::output::note;
 use crate::text::count;
 
-/// Names of the column with the class. The first existing one is used.
-const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];
-
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
 pub(crate) struct EvalArgs {
     /// Table with an image's id or file name and its class in each line, as spreadsheets save it.
-    labels: PathBuf,
+    #[arg(value_name = "LABELS", group = "labels")]
+    file: Option<PathBuf>,
     #[command(flatten)]
     within: InCollection,
-    /// Column with the class; if left out, the one called label, class or category.
-    #[arg(long, value_name = "COLUMN")]
+    /// The table's column with the class; if left out, the one called label, class or category. Without a table: the attribute.
+    #[arg(long, value_name = "NAME", group = "labels")]
     label: Option<String>,
     /// Prefix that `omma index --prefix` has added to the file names.
-    #[arg(long, value_name = "PREFIX", default_value = "")]
+    #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
     prefix: String,
     /// Number of first hits that count for precision and recall.
     #[arg(short, value_name = "HITS", default_value_t = 10,
@@ -72,7 +71,13 @@ pub(crate) struct EvalArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliError> {
-    let labels = read_labels(args.labels.clone(), args.label.clone(), &args.prefix).await?;
+    let labels = match &args.file {
+        Some(path) => read_labels(path.clone(), args.label.clone(), &args.prefix).await?,
+        None => {
+            let attribute = args.label.as_deref().unwrap_or_default();
+            labels::of_attribute(&context.connect().await?, &args.within.collection, attribute).await?
+        }
+    };
     let (k, queries) = (args.k as usize, args.queries as usize);
     let (sides, mut outcomes) = (sides(context, &args).await?, Vec::new());
     for (place, side) in sides.iter().enumerate() {
@@ -108,7 +113,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
         },
         || {
             let sheet = sheet.as_ref().map(|path| format!("\nThe worst queries: {}\n", path.display()));
-            format!("{}{}", as_tables(&sides, &outcomes, k), sheet.unwrap_or_default())
+            format!("{}{}", as_table(&sides, &outcomes, k), sheet.unwrap_or_default())
         },
     )
 }
@@ -157,18 +162,6 @@ async fn side(
     })
 }
 
-/// The class of each id, from a `column` of the table in a file. `prefix` turns its file names into ids.
-pub(crate) async fn read_labels(path: PathBuf, column: Option<String>, prefix: &str) -> Result<Labels, CliError> {
-    let read = move || read_column(&path, column.as_deref(), &CLASS_COLUMNS);
-    Ok(by_id(blocking("reading the table", read).await?.map_err(CliError::Usage)?, prefix))
-}
-
-/// The class of each image by its id, which is its name in the table after the prefix.
-fn by_id(named: HashMap<String, String>, prefix: &str) -> Labels {
-    let id = |name: &str| format!("{prefix}{}", name.trim_start_matches("./").replace('\\', "/"));
-    named.into_iter().map(|(name, class)| (id(&name), class)).collect()
-}
-
 /// Says what distorts the figures, unless the side `before` had the same gaps.
 fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Option<&Outcome>) {
     let missing = labels.len() - outcome.images;
@@ -187,17 +180,5 @@ fn tell_missing(labels: &Labels, side: &Variant, outcome: &Outcome, before: Opti
             "omma: the figures are too low: of {}, nearly all of the nearest {MAX_K} images have no label",
             count(outcome.crowded as u64, "query", "queries")
         ));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_become_ids() {
-        let named = [("./a.jpg", "cat"), ("sub\\b.jpg", "dog")].map(|(name, class)| (name.into(), class.into())).into();
-        let expected: Labels = [("p/a.jpg", "cat"), ("p/sub/b.jpg", "dog")].map(|(a, b)| (a.into(), b.into())).into();
-        assert_eq!(by_id(named, "p/"), expected);
     }
 }

@@ -64,6 +64,16 @@ pub(super) fn choose(
     Ok((chosen, warnings))
 }
 
+/// The names of those `fields` that were learned from labels. No fields stand for the default one.
+pub(super) fn learned(collection: &Collection, fields: &[WeightedField]) -> Vec<String> {
+    let is_compared = |name: &str| match fields {
+        [] => name == collection.default_field,
+        _ => fields.iter().any(|field| field.name == name),
+    };
+    let is_learned = |field: &FieldView| field.computed_from().is_some() && is_compared(&field.name);
+    Schema::from(collection).added().filter(is_learned).map(|field| field.name.clone()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use omma_client::proto::{Field, FieldKind};

@@ -7,6 +7,9 @@ use super::measure::Quality;
 use super::run::{Outcome, QueryResult, Variant};
 use crate::table::Table;
 
+const LEARNED: &str = "This was learned from labels. On the images that it has learned from, its figures are far too high.\n\
+                       Measure it with other images, or run `omma learn --dry-run`, which holds some back.";
+
 pub(super) fn as_json(side: &Variant, outcome: &Outcome) -> Value {
     let quality = |(queries, quality): (usize, Quality)| {
         json!({
@@ -26,6 +29,8 @@ pub(super) fn as_json(side: &Variant, outcome: &Outcome) -> Value {
     json!({
         "collection": side.collection,
         "fields": side.fields.iter().map(field).collect::<Vec<_>>(),
+        "learned_fields": outcome.learned,
+        "warning": (!outcome.learned.is_empty()).then_some(LEARNED),
         "accuracy": side.accuracy,
         "images": outcome.images,
         "all": quality(outcome.means.all()),
@@ -34,40 +39,21 @@ pub(super) fn as_json(side: &Variant, outcome: &Outcome) -> Value {
     })
 }
 
-/// The figures of each class, and those of each side if there are several.
-pub(super) fn as_tables(sides: &[Variant], outcomes: &[Outcome], k: usize) -> String {
-    if sides.len() == 1 {
-        return as_table(outcomes, k);
-    }
-    let mut table = Table::new(&["all classes", ">queries", ">precision", ">recall", ">average precision"]);
-    for (side, outcome) in sides.iter().zip(outcomes) {
-        let (queries, Quality { precision, recall, average_precision }) = outcome.means.all();
-        let figures = [precision, recall, average_precision].map(|figure| format!("{figure:.3}"));
-        table.row([side.name.clone(), queries.to_string()].into_iter().chain(figures));
-    }
-    let names: Vec<_> = sides.iter().map(|side| side.name.as_str()).collect();
-    format!("{}\n\n{}\n{}", names.join(" / "), as_table(outcomes, k), table.render())
-}
-
-/// A row for each class, the worst first, and one for all.
-fn as_table(outcomes: &[Outcome], k: usize) -> String {
-    let mut table = Table::new(&["class", ">queries", ">precision", ">recall", ">average precision"]);
-    let mut row = |class: &str, means: Vec<Option<(usize, Quality)>>| {
-        let cell = |of: fn(&Quality) -> f64| {
-            let one = |mean: &Option<(usize, Quality)>| {
-                mean.as_ref().map_or_else(|| "–".to_owned(), |(_, quality)| format!("{:.3}", of(quality)))
-            };
-            means.iter().map(one).collect::<Vec<_>>().join(" / ")
-        };
-        let queries = means.iter().flatten().next().map_or(0, |(queries, _)| *queries);
-        let cells = [cell(|q| q.precision), cell(|q| q.recall), cell(|q| q.average_precision)];
-        table.row([class.to_owned(), queries.to_string()].into_iter().chain(cells));
-    };
+/// A row for each class and side, the worst class first, and the same for all classes together.
+pub(super) fn as_table(sides: &[Variant], outcomes: &[Outcome], k: usize) -> String {
+    let mut table = Table::new(&["class", "searched", ">queries", ">precision", ">recall", ">average precision"]);
     let mut classes: Vec<_> = outcomes[0].means.by_class().collect();
     classes.sort_by(|(_, (_, a)), (_, (_, b))| a.average_precision.total_cmp(&b.average_precision));
-    for (class, _) in classes {
-        row(class, outcomes.iter().map(|outcome| outcome.means.of_class(class)).collect());
+    for class in classes.into_iter().map(|(class, _)| Some(class)).chain([None]) {
+        for (side, Outcome { means, learned, .. }) in sides.iter().zip(outcomes) {
+            let mean = class.map_or_else(|| Some(means.all()), |class| means.of_class(class));
+            let (queries, Quality { precision, recall, average_precision }) = mean.unwrap_or_default();
+            let figure = |share: f64| if queries == 0 { "–".to_owned() } else { format!("{share:.3}") };
+            let name = format!("{}{}", side.name, if learned.is_empty() { "" } else { " (!)" });
+            let first = [class.unwrap_or("all").to_owned(), name, queries.to_string()];
+            table.row(first.into_iter().chain([precision, recall, average_precision].map(figure)));
+        }
     }
-    row("all", outcomes.iter().map(|outcome| Some(outcome.means.all())).collect());
-    format!("Precision and recall are of the first {k} hits.\n{}", table.render())
+    let warning = outcomes.iter().any(|outcome| !outcome.learned.is_empty()).then(|| format!("\n(!) {LEARNED}\n"));
+    format!("Precision and recall are of the first {k} hits.\n{}{}", table.render(), warning.unwrap_or_default())
 }

@@ -9,6 +9,7 @@ use omma_common::error::Reason;
 use omma_common::limits::{MAX_IDS, MAX_K};
 
 use super::measure::{Labels, Means, Quality, judge};
+use super::models;
 use crate::exit::CliError;
 use crate::progress;
 
@@ -49,6 +50,8 @@ pub(super) struct Outcome {
     pub(super) alone: usize,
     /// Queries with so many unlabelled hits that the figures are too low.
     pub(super) crowded: usize,
+    /// The compared fields that were learned, perhaps from these very images: the cluster does not keep their ids.
+    pub(super) learned: Vec<String>,
 }
 
 impl Variant {
@@ -95,7 +98,8 @@ impl Variant {
         });
         let answers: Vec<_> = stream::iter(calls).buffered(CALLS).try_collect().await?;
         bar.finish_and_clear();
-        let mut outcome = Outcome { images: labels.len(), ..Outcome::default() };
+        let learned = models::learned(&self.omma.get_collection(&self.collection).await?, &self.fields);
+        let mut outcome = Outcome { images: labels.len(), learned, ..Outcome::default() };
         let mut all = Vec::new();
         for ((id, class), answer) in answers.into_iter().flatten() {
             let hits = match answer {

@@ -53,7 +53,14 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     std::fs::write(home.folder.join("all.csv"), format!("id,class\n{}gone,c1\n199,alone\n", table(199)))?;
     let said = home.says("learn all.csv --dry-run", "Nothing was added")?;
     ensure!(said.contains("1 id of no image, such as gone") && said.contains("1 class with only one image"), "{said}");
+    let eval = "eval --label kind --queries 8 --worst 0";
+    ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
+    home.fails("eval --label colour", "no image has")?;
     home.says("learn --label kind", "It is the default now")?;
+    let said = home.says(eval, "its figures are far too high")?;
+    ensure!(said.contains("learned (!)") && !said.contains("default (!)"), "{said}");
+    let rival = &home.json(&format!("{eval} --against-accuracy 2"))?["runs"][1];
+    ensure!(rival["learned_fields"][0] == "learned" && rival["images"] == 200, "{rival}");
     omma.put_images("photos", images(200..210)).await?;
     ensure!([found("--id 3")?, found("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
     home.fails("collection drop-field photos default", "drop that first")?;
