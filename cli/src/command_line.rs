@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use crate::args::Global;
 use crate::commands::{
     Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, learn, list, model,
-    recommend, search, serve, status, subscription,
+    recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
 use crate::output::{Output, print};
@@ -91,6 +91,8 @@ pub(crate) enum Command {
     Count(list::CountArgs),
     /// Show stored images
     Get(get::GetArgs),
+    /// Set and remove attributes of images, by id or by a filter
+    Update(Box<update::UpdateArgs>),
     /// Delete images, by id or by a filter
     Delete(delete::DeleteArgs),
     /// Back up a collection, or all collections and aliases, to a folder or an object store
@@ -165,6 +167,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::List(args) => list::run(&context, args).await,
         Command::Count(args) => list::count(&context, args).await,
         Command::Get(args) => get::run(&context, args).await,
+        Command::Update(args) => update::run(&context, *args).await,
         Command::Delete(args) => delete::run(&context, args).await,
         Command::Backup(args) => backup::run(&context, args).await,
         Command::Restore(args) => backup::run_restore(&context, args).await,

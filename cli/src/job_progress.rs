@@ -133,6 +133,11 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
                 job.job_id
             ),
         }),
+        (_, JobKind::UpdateMatching) if job.skipped_count > 0 => {
+            let skipped = count(job.skipped_count, "image", "images");
+            Err(CliError::Failed(format!("updated {done}, but not {skipped} whose attributes would exceed a limit")))
+        }
+        (_, JobKind::UpdateMatching) => Ok(format!("Updated {done}.")),
         _ => Ok(format!("Deleted {done}.")),
     }
 }

@@ -48,7 +48,7 @@ pub struct ReadOptions {
     pub include_carry_over: bool,
 }
 
-/// The result for one image of a PutImages request.
+/// The result for one image of a put or an update.
 #[derive(Debug, Clone)]
 pub struct PutOutcome {
     /// The image's id.
@@ -57,6 +57,8 @@ pub struct PutOutcome {
     pub result: Result<PutEffect, ClientError>,
     /// Its copies that were stored already, if the image has asked with `find_duplicates`.
     pub duplicates: Vec<Duplicate>,
+    /// The fields whose values have ended with the replaced image, such as supplied embeddings of another picture.
+    pub dropped_fields: Vec<String>,
 }
 
 impl PutOutcome {
@@ -65,7 +67,7 @@ impl PutOutcome {
             Some(error) => Err(error),
             None => Ok(result.effect()),
         };
-        Self { id: result.id, result: outcome, duplicates: result.duplicates }
+        Self { id: result.id, result: outcome, duplicates: result.duplicates, dropped_fields: result.dropped_fields }
     }
 }
 

@@ -42,6 +42,7 @@ mod retry;
 mod search;
 mod session;
 mod subscriptions;
+mod updates;
 
 pub use call::Omma;
 pub use collections::{CollectionChanges, CollectionOptions};
@@ -57,3 +58,4 @@ pub use omma_proto::attributes;
 pub use omma_proto::v1 as proto;
 pub use search::SearchOptions;
 pub use session::Session;
+pub use updates::attribute_update;

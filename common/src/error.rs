@@ -77,6 +77,10 @@ reasons! {
     ImageNotFound = "IMAGE_NOT_FOUND", NotFound, None;
     /// The stored image is not the one that the put's `if_match` or `if_absent` expects.
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
+    /// The stored image does not satisfy the update's `condition`.
+    ConditionNotMet = "CONDITION_NOT_MET", FailedPrecondition, None;
+    /// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_picture`.
+    ImageHasPicture = "IMAGE_HAS_PICTURE", FailedPrecondition, None;
     /// The collection has no field of this name.
     FieldNotFound = "FIELD_NOT_FOUND", NotFound, None;
     /// The collection has another field of this name, or of this model.

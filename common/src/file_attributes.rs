@@ -21,7 +21,8 @@ pub const MAX_BYTES: usize = 8 << 10;
 /// When the picture was taken.
 pub const TAKEN: &str = "taken";
 const YEAR: &str = "year";
-const BOXES: &str = "boxes";
+/// The things in the picture, of which its regions are made.
+pub const BOXES: &str = "boxes";
 const PLACE: &str = "place.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +119,14 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     };
     let converted = values.iter().filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
     converted.filter(|(name, value)| check(name, value).is_ok()).collect()
+}
+
+/// Adds what a sender knows to the attributes of a `file`.
+pub fn add(file: &mut Attributes, sent: Attributes) {
+    file.extend(sent);
+    if let Some(taken) = file.get(TAKEN).cloned() {
+        set_year(file, &taken);
+    }
 }
 
 /// Leaves out the place, unless the collection keeps it.

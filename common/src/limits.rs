@@ -36,8 +36,8 @@ pub const MAX_CLUSTER_SUBSCRIPTIONS: usize = 10_000;
 pub const MAX_BACKGROUND_FIELDS: usize = 512;
 /// Most other jobs of a cluster that have not ended.
 pub const MAX_JOBS: usize = 256;
-/// Most of them that delete by filter. Each keeps its filter in the metadata.
-pub const MAX_DELETION_JOBS: usize = 64;
+/// Most of them that update or delete by filter. Each keeps its filter in the metadata.
+pub const MAX_FILTER_JOBS: usize = 64;
 /// Most files of a model.
 pub const MAX_MODEL_FILES: usize = 64;
 /// Longest path of a file within a model's folder, in bytes.
@@ -61,7 +61,7 @@ pub const MAX_K: u32 = 1000;
 pub const DEFAULT_K: u32 = 10;
 /// Most images of one PutImages request.
 pub const MAX_PUT_IMAGES: usize = 256;
-/// Most ids of one request that gets or deletes images.
+/// Most ids of one request that gets, updates or deletes images.
 pub const MAX_IDS: usize = 1000;
 /// Most copies that are returned or stored for one picture.
 pub const MAX_COPIES: usize = 16;

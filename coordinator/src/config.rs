@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn every_limit_has_a_unit_a_default_and_a_row() {
         const SIZES: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
-        const COUNTS: [&str; 13] = [
+        const COUNTS: [&str; 12] = [
             "REQUESTS",
             "CONNECTIONS",
             "IMAGES",
@@ -238,7 +238,6 @@ mod tests {
             "COLLECTIONS",
             "ALIASES",
             "JOBS",
-            "DELETIONS",
             "FIELDS",
             "PROJECTIONS",
             "SUBSCRIPTIONS",

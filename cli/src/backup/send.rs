@@ -113,8 +113,7 @@ impl Sender<'_> {
 }
 
 fn has_time(image: &BackupImage, attribute: &str) -> bool {
-    let own =
-        image.values.iter().find(|value| value.field.strip_prefix(built_in::PREFIX) == Some(built_in::ATTRIBUTES_MASK));
+    let own = image.values.iter().find(|value| value.field == built_in::ATTRIBUTES_NAME);
     let own = own
         .filter(|_| !attribute.is_empty())
         .and_then(|own| AttributesValue::decode(own.value.clone()).ok())

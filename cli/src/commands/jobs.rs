@@ -96,6 +96,7 @@ fn table(jobs: &[Job]) -> String {
             match job.kind() {
                 JobKind::Backfill => format!("backfill {field}"),
                 JobKind::FindDuplicates => "find duplicates".into(),
+                JobKind::UpdateMatching => "update by filter".into(),
                 _ => "delete by filter".into(),
             },
             json::name(job.state()),

@@ -20,6 +20,7 @@ pub(crate) mod search;
 pub(crate) mod serve;
 pub(crate) mod status;
 pub(crate) mod subscription;
+pub(crate) mod update;
 
 use omma_client::{Builder, Omma};
 

@@ -22,7 +22,7 @@ use crate::text::proto_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {
-    /// Create a subscription: each image that is stored from now on and matches becomes an event
+    /// Create a subscription: each image that is stored or updated from now on and matches becomes an event
     Create(Box<CreateArgs>),
     /// List the subscriptions of a collection
     List(InCollection),
@@ -43,7 +43,7 @@ pub(crate) struct Named {
 }
 
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("target").required(true))]
+#[command(group = clap::ArgGroup::new("target"))]
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     subscription: Named,
@@ -62,7 +62,8 @@ pub(crate) struct CreateArgs {
     /// The collection's model or field to compare; as for a search if left out.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,
-    /// Only images whose attributes satisfy this filter.
+    /// Only images whose attributes satisfy this filter. It may stand alone.
+    #[arg(required_unless_present = "target")]
     #[arg(long = "where", value_name = "FILTER", value_parser = |text: &str| filter::parse(text).map(|_| text.to_owned()))]
     filter: Option<String>,
     /// The lowest score of a match, -1 to 1.
@@ -89,6 +90,9 @@ pub(crate) struct FollowArgs {
     /// End after the events that there are now.
     #[arg(long)]
     no_wait: bool,
+    /// Also print the attributes that each image has by now.
+    #[arg(long)]
+    attributes: bool,
 }
 
 pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Result<(), CliError> {
@@ -99,8 +103,12 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
             let created = omma.create_subscription(request(*args).await?).await?;
             let (name, least) = (&created.name, created.min_score);
             let next = format!("`omma subscription follow {name} -c {collection}` prints them");
-            let text =
-                || format!("From now on, images with a score of {least:.3} or more are events of {name}. {next}.");
+            let which = if created.field.is_empty() {
+                "that satisfy the filter".to_owned()
+            } else {
+                format!("with a score of {least:.3} or more")
+            };
+            let text = || format!("From now on, images {which} are events of {name}. {next}.");
             context.output.result(|| json!(created), text)
         }
         SubscriptionCommand::List(within) => {
@@ -145,21 +153,30 @@ fn table(all: &[Subscription]) -> String {
     let mut table = Table::new(&["subscription", "watches for", "field", ">min score", "kept", "where"]);
     for one in all {
         let target = match (one.text.as_str(), one.image_id.as_str()) {
+            _ if one.field.is_empty() => "any image".to_owned(),
             ("", "") => "a picture".to_owned(),
             ("", id) => format!("the image {id}"),
             (text, _) => format!("{text:?}"),
         };
         let kept = humantime::format_duration(proto_duration(one.retention.as_ref())).to_string();
         let filter = json!(one.filter).as_str().unwrap_or_default().to_owned();
-        table.row([one.name.clone(), target, one.field.clone(), format!("{:.3}", one.min_score), kept, filter]);
+        let least = if one.field.is_empty() { String::new() } else { format!("{:.3}", one.min_score) };
+        table.row([one.name.clone(), target, one.field.clone(), least, kept, filter]);
     }
     table.render()
 }
 
 async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
-    let FollowArgs { subscription: Named { name, within }, cursor, only_new, no_wait } = args;
+    let FollowArgs { subscription: Named { name, within }, cursor, only_new, no_wait, attributes } = args;
     let (collection, cursor) = (within.collection, cursor.unwrap_or_default());
-    let request = ListEventsRequest { collection, subscription: name, cursor, only_new, ..Default::default() };
+    let request = ListEventsRequest {
+        collection,
+        subscription: name,
+        cursor,
+        only_new,
+        include_attributes: attributes,
+        ..Default::default()
+    };
     let mut pages = pin!(omma.follow_events(request.clone()));
     let mut cursor = request.cursor.clone();
     loop {

@@ -75,6 +75,8 @@ pub struct Tally {
     pub created: u64,
     /// Images that got another picture.
     pub replaced: Examples,
+    /// Those of them that have lost their value of a field, such as a supplied embedding, by its name.
+    pub dropped_fields: BTreeMap<String, Examples>,
     /// Images that only got other attributes.
     pub updated: Examples,
     /// Ids of images that were sent because of their attributes alone.

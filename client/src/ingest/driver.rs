@@ -144,6 +144,7 @@ impl Driver {
         (self.failures, self.backoff) = (0, reconnect_backoff());
         self.window.pin(answer.collection_uid);
         let Some(pending) = self.window.get_mut(answer.sequence) else { return };
+        let dropped_fields = answer.result.as_ref().map(|result| result.dropped_fields.clone()).unwrap_or_default();
         let outcome = match answer.result {
             Some(result) => PutOutcome::from_result(result).result,
             None => Err(ClientError::malformed("result for an image")),
@@ -159,21 +160,21 @@ impl Driver {
         }
         self.omma.remember(answer.session_token.as_ref());
         if let Some(pending) = self.window.answer(answer.sequence) {
-            self.deliver(pending, outcome).await;
+            self.deliver(pending, outcome, dropped_fields).await;
         }
     }
 
-    async fn deliver(&self, pending: Pending, result: Result<PutEffect, ClientError>) {
+    async fn deliver(&self, pending: Pending, result: Result<PutEffect, ClientError>, dropped_fields: Vec<String>) {
         let position = pending.request.sequence - 1;
         let id = pending.request.image.map(|image| image.id).unwrap_or_default();
         // Fails only if the receiver is gone, which ends the ingest.
-        let _ = self.outcomes.send(Ok(Ingested { position, id, result })).await;
+        let _ = self.outcomes.send(Ok(Ingested { position, id, result, dropped_fields })).await;
     }
 
     /// Returns `error` as the outcome of every unanswered image, then the error itself.
     async fn give_up(mut self, error: ClientError) {
         for pending in self.window.drain() {
-            self.deliver(pending, Err(error.clone())).await;
+            self.deliver(pending, Err(error.clone()), Vec::new()).await;
         }
         let _ = self.outcomes.send(Err(error)).await;
     }

@@ -57,6 +57,8 @@ pub struct Ingested {
     pub id: String,
     /// What happened to the image, or why it is not known to be stored.
     pub result: Result<PutEffect, ClientError>,
+    /// See [`crate::PutOutcome::dropped_fields`].
+    pub dropped_fields: Vec<String>,
 }
 
 impl Omma {

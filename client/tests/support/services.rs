@@ -34,9 +34,13 @@ fn token(state: &State) -> Option<SessionToken> {
 
 fn put_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> PutResult {
     let id = image.id.clone();
-    match state.store.put(collection, image, request_id) {
-        Ok(effect) => PutResult { id, effect: effect.into(), error: None, duplicates: vec![] },
-        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), duplicates: vec![] },
+    put_result(id, state.store.put(collection, image, request_id))
+}
+
+fn put_result(id: String, outcome: Result<PutEffect, ApiError>) -> PutResult {
+    match outcome {
+        Ok(effect) => PutResult { id, effect: effect.into(), error: None, ..Default::default() },
+        Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), ..Default::default() },
     }
 }
 
@@ -241,6 +245,26 @@ impl ImageService for Shared {
         Err(Status::unimplemented("tried with a real cluster"))
     }
 
+    async fn update_attributes(
+        &self,
+        request: Request<UpdateAttributesRequest>,
+    ) -> Result<Response<UpdateAttributesResponse>, Status> {
+        let (r, mut state) = (request.into_inner(), self.lock());
+        for other in std::mem::take(&mut state.faults.meanwhile) {
+            put_one(&mut state, &r.collection, other, "");
+        }
+        let update = |one: AttributeUpdate| put_result(one.id.clone(), state.store.update(&r.collection, one));
+        let results = r.updates.into_iter().map(update).collect();
+        Ok(Response::new(UpdateAttributesResponse { results, session_token: token(&state) }))
+    }
+
+    async fn update_matching_images(
+        &self,
+        _: Request<UpdateMatchingImagesRequest>,
+    ) -> Result<Response<UpdateMatchingImagesResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
     async fn delete_matching_images(
         &self,
         _: Request<omma_proto::v1::DeleteMatchingImagesRequest>,
@@ -299,14 +323,14 @@ fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -
             id: image.id,
             effect: 0,
             error: refused(Reason::DiskFull, "the disk is nearly full"),
-            duplicates: vec![],
+            ..Default::default()
         }
     } else if tries <= state.faults.overloaded {
         PutResult {
             id: image.id,
             effect: 0,
             error: refused(Reason::Overloaded, "the queue is full"),
-            duplicates: vec![],
+            ..Default::default()
         }
     } else {
         put_one(&mut state, collection, image, &request.request_id)

@@ -7,8 +7,8 @@ use omma_common::topk::TopK;
 use omma_common::vector::normalise;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{
-    AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image, ListImagesRequest,
-    ListImagesResponse, NewImage, PutEffect, Query, VectorSpace, new_image, query,
+    AttributeUpdate, AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image,
+    ListImagesRequest, ListImagesResponse, NewImage, PutEffect, Query, VectorSpace, new_image, query,
 };
 use tonic::Status;
 
@@ -160,6 +160,18 @@ impl Store {
         self.effects.insert(key, effect);
         self.applied += 1;
         Ok(effect)
+    }
+
+    /// Only as `omma index` sends it: with an etag, and with all attributes.
+    pub fn update(&mut self, collection: &str, update: AttributeUpdate) -> Result<PutEffect, ApiError> {
+        assert!(update.remove_others);
+        let (_, images) = self.collections.get_mut(collection).ok_or_else(|| no_collection(collection))?;
+        let stored = images.get_mut(&update.id).filter(|stored| stored.etag() == update.if_match);
+        let stored = stored.ok_or_else(|| ApiError::new(Reason::ImageChanged, "the image has changed"))?;
+        stored.attributes = update.set;
+        stored.file_attributes.extend(update.file_attributes);
+        self.applied += 1;
+        Ok(if stored.etag() == update.if_match { PutEffect::Unchanged } else { PutEffect::Replaced })
     }
 
     pub fn image(&self, collection: &str, id: &str, embedding: bool) -> Result<Option<Image>, ApiError> {

@@ -24,8 +24,8 @@ pub const LAST_RESERVED: FieldId = 15;
 
 /// The names of built-in fields and of their attributes begin with this, and no caller's may.
 pub const PREFIX: &str = "omma.";
-/// What `NewImage.update_mask` calls [`ATTRIBUTES`]. No added field may have this name.
-pub const ATTRIBUTES_MASK: &str = "attributes";
+/// The name of [`ATTRIBUTES`].
+pub const ATTRIBUTES_NAME: &str = "omma.attributes";
 /// The name of [`COLOURS`].
 pub const COLOURS_NAME: &str = "omma.colours";
 

@@ -7,6 +7,7 @@ mod field;
 pub mod image;
 pub mod stored;
 pub mod succession;
+pub mod update;
 pub mod values;
 
 pub use field::{FieldView, source};

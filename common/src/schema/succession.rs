@@ -4,6 +4,7 @@
 use omma_proto::internal::v1::{Origin, PutMode, PutRecord, StoredRecord, StoredSchema};
 use omma_proto::v1::PutEffect;
 
+use super::built_in::THUMBNAIL;
 use super::stored::{has_embeddings, is_sent};
 use super::values::Values;
 use crate::ids::FieldId;
@@ -85,6 +86,13 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &PutRec
         values.extend(value.map(|value| (*id, value.clone())));
     }
     Some(Successor { values, is_same_document: fate == Fate::Stays, effect: effect(says_the_same) })
+}
+
+/// The fields whose `old` values a write ends without naming them, and which no job will compute from the `new` ones.
+pub fn dropped(schema: &StoredSchema, old: &Values, write: &PutRecord, new: &Values) -> Vec<FieldId> {
+    let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Picture && !new.contains_key(&THUMBNAIL));
+    let ended = old.keys().filter(|id| !new.contains_key(id) && !write.values.contains_key(id));
+    ended.filter(|id| schema.fields.get(id).is_some_and(|field| is_lost(field.origin()))).copied().collect()
 }
 
 fn effect(is_unchanged: bool) -> PutEffect {

@@ -10,7 +10,7 @@ use super::backup::{restore, snapshots};
 use super::call::table::Table;
 use super::cluster::{self, models, nodes};
 use super::collections::{aliases, fields, learn, manage as collections, projections};
-use super::images::{delete, delete_matching, ingest, put, read};
+use super::images::{delete, ingest, matching, put, read, update};
 use super::subscriptions::{events, manage as subscriptions};
 use super::{duplicates, jobs, search};
 use crate::access::Role::{Admin, Read, Write};
@@ -35,6 +35,7 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
     of_duplicates(&mut table);
     of_learning(&mut table);
     of_subscriptions(&mut table);
+    of_updates(&mut table);
     table
 });
 
@@ -66,8 +67,16 @@ fn of_images(t: &mut Table) {
     t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/delete")
         .route(DELETE, "/v1/collections/{collection}/images/{id}", http::images::delete());
-    t.change_in(Write, delete_matching::delete_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
+    t.change_in(Write, matching::delete_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/delete-matching");
+}
+
+fn of_updates(t: &mut Table) {
+    t.in_collection(Write, update::update_attributes, |m| Scope::of(&m.collection, m.collection_uid))
+        .plain(POST, "/v1/collections/{collection}/update")
+        .route(PATCH, "/v1/collections/{collection}/images/{id}", http::update::one());
+    t.change_in(Write, matching::update_matching_images, |m| Scope::of(&m.collection, m.collection_uid))
+        .plain(POST, "/v1/collections/{collection}/update-matching");
 }
 
 fn of_backups(t: &mut Table) {

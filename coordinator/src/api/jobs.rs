@@ -52,7 +52,16 @@ pub(super) async fn list_skipped(
     let field_id = match job.work {
         Some(Work::Backfill(field)) => field,
         Some(Work::FindDuplicates(_)) => MATCHES,
-        Some(Work::DeleteMatching(_)) | None => return Ok(pb::ListSkippedImagesResponse::default()),
+        Some(Work::UpdateMatching(_)) if job.parts.iter().any(|part| part.skipped_count > 0) => {
+            let advice = "list the images that satisfy its filter and lack the new values";
+            return Err(ApiError::field(
+                "job_id",
+                format!("is that of an update, which only counts what it skips: {advice}"),
+            ));
+        }
+        Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => {
+            return Ok(pb::ListSkippedImagesResponse::default());
+        }
     };
     let collection = context.collection(Scope::Pinned(&job.collection, job.collection_uid)).await?;
     let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
@@ -143,6 +152,7 @@ fn shown(job: &JobEntry, epoch: u64) -> pb::Job {
     let problem = job.parts.iter().find(|part| is_running && !part.last_error.is_empty());
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
+        Some(Work::UpdateMatching(_)) => JobKind::UpdateMatching,
         Some(Work::Backfill(_)) => JobKind::Backfill,
         Some(Work::FindDuplicates(_)) => JobKind::FindDuplicates,
         None => JobKind::Unspecified,

@@ -1,7 +1,7 @@
 //! Flags for what a cluster may have. They can only be lowered, because the metadata must fit into a message.
 
 use omma_common::limits::{
-    MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_DELETION_JOBS, MAX_JOBS,
+    MAX_ALIASES, MAX_BACKGROUND_FIELDS, MAX_CLUSTER_SUBSCRIPTIONS, MAX_COLLECTIONS, MAX_FILTER_JOBS, MAX_JOBS,
     MAX_PROJECTIONS, MAX_SUBSCRIPTION_BYTES,
 };
 use omma_proto::internal::v1::Quotas;
@@ -23,9 +23,9 @@ pub struct QuotaArgs {
     /// Most jobs that have not ended, without those of background fields, of all tenants together.
     #[arg(long, value_name = "JOBS", default_value_t = MAX_JOBS, value_parser = within(0, MAX_JOBS))]
     pub max_jobs: usize,
-    /// Most deletions by filter that have not ended, of all tenants together.
-    #[arg(long, value_name = "DELETIONS", default_value_t = MAX_DELETION_JOBS, value_parser = within(0, MAX_DELETION_JOBS))]
-    pub max_deletions: usize,
+    /// Most updates and deletions by filter that have not ended, of all tenants together.
+    #[arg(long, value_name = "JOBS", default_value_t = MAX_FILTER_JOBS, value_parser = within(0, MAX_FILTER_JOBS))]
+    pub max_filter_jobs: usize,
     /// Most fields that follow writes in the background, of all tenants together.
     #[arg(long, value_name = "FIELDS", default_value_t = MAX_BACKGROUND_FIELDS, value_parser = within(0, MAX_BACKGROUND_FIELDS))]
     pub max_background_fields: usize,
@@ -49,7 +49,7 @@ impl From<QuotaArgs> for Quotas {
             collections: flags.max_collections as u64,
             aliases: flags.max_aliases as u64,
             jobs: flags.max_jobs as u64,
-            deletions: flags.max_deletions as u64,
+            filter_jobs: flags.max_filter_jobs as u64,
             background_fields: flags.max_background_fields as u64,
             projections: flags.max_projections as u64,
             projection_mib: flags.max_projection_mib as u64,

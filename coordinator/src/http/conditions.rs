@@ -15,7 +15,8 @@ pub(super) fn check(method: &Method, path: &str, headers: &HeaderMap) -> Result<
     let is_ignored = |(name, is_known): &(_, bool)| headers.get_all(name).iter().count() > usize::from(*is_known);
     match known.into_iter().find(is_ignored) {
         Some((name, _)) if method != Method::GET => {
-            let advice = "a PUT of one image takes one If-Match or If-None-Match, and a DELETE of one image If-Match";
+            let advice =
+                "a PUT of one image takes one If-Match or If-None-Match, and a PATCH or DELETE of one image If-Match";
             Err(ApiError::field(name.as_str(), format!("cannot be kept here: {advice}")))
         }
         _ => Ok(()),
@@ -36,13 +37,19 @@ pub(super) fn if_match(headers: &HeaderMap) -> Result<Option<String>, ApiError> 
     headers.get(header::IF_MATCH).map(|value| etag("If-Match", value.to_str().unwrap_or_default())).transpose()
 }
 
-/// Takes over `If-Match: "ETAG"` and `If-None-Match: *`.
-pub(super) fn add_to(image: &mut NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
+/// Takes over `If-Match: "ETAG"`. `own` is the etag of the body.
+pub(super) fn add_if_match(own: &mut String, headers: &HeaderMap) -> Result<(), ApiError> {
     match if_match(headers)? {
-        Some(etag) if image.if_match.is_empty() => image.if_match = etag,
-        Some(etag) if image.if_match != etag => return Err(ApiError::field("If-Match", "differs from if_match")),
+        Some(etag) if own.is_empty() => *own = etag,
+        Some(etag) if *own != etag => return Err(ApiError::field("If-Match", "differs from if_match")),
         _ => {}
     }
+    Ok(())
+}
+
+/// Takes over `If-Match: "ETAG"` and `If-None-Match: *`.
+pub(super) fn add_to(image: &mut NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
+    add_if_match(&mut image.if_match, headers)?;
     match headers.get(header::IF_NONE_MATCH) {
         Some(value) if value != "*" => return Err(ApiError::field("If-None-Match", "must be *")),
         value => image.if_absent |= value.is_some(),

@@ -38,9 +38,11 @@ pub(super) struct NewImage {
     /// By the names of their fields. Beside a picture, they can only be for supplied fields.
     #[serde(deserialize_with = "json::map")]
     embeddings: BTreeMap<String, Vec<f32>>,
-    /// Changes only these parts of the stored image: "attributes", and supplied fields by their names.
-    #[serde(deserialize_with = "json::list_of::<_, _, { MAX_FIELDS + 1 }>")]
+    /// Changes only these supplied fields of the stored image, by their names.
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_FIELDS>")]
     update_mask: Vec<String>,
+    /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail.
+    drop_picture: bool,
     /// Renames an image: the `carry_over` that it had under its old id.
     #[schemars(with = "json::Base64")]
     carry_over: String,
@@ -94,6 +96,7 @@ impl NewImage {
             embeddings,
             update_mask,
             find_duplicates,
+            drop_picture: self.drop_picture,
             carry_over: decoded(&self.carry_over, &format!("{path}carry_over"))?.into(),
             boxes: self.boxes.into_iter().map(|given| given.0).collect(),
         })
@@ -127,7 +130,9 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut given = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in texts {
-        if ["if_match", "if_absent", "reencode", "update_mask", "carry_over", "boxes"].contains(&name.as_str()) {
+        if ["if_match", "if_absent", "reencode", "update_mask", "drop_picture", "carry_over", "boxes"]
+            .contains(&name.as_str())
+        {
             let advice = "would be an attribute here: send it in JSON, or use the headers If-Match and If-None-Match";
             return Err(ApiError::field(name, advice));
         }
@@ -203,7 +208,7 @@ fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
 }
 
 #[derive(Serialize, JsonSchema)]
-struct PutImageResponse {
+pub(super) struct PutImageResponse {
     #[serde(flatten)]
     result: pb::PutResult,
     session_token: Option<pb::SessionToken>,
@@ -218,14 +223,23 @@ pub(crate) fn put() -> Endpoint {
 async fn serve_put(call: Call) -> Answer {
     let make =
         |request: &RestRequest| Ok(pb::PutImagesRequest { images: vec![one(request)?], ..request.parameters()? });
-    let stored = call.call_rpc(make).await.and_then(|pb::PutImagesResponse { mut results, session_token }| {
+    let answer = call.call_rpc(make).await;
+    answer_of_one(answer.map(|all: pb::PutImagesResponse| (all.results, all.session_token)), "images[0].")
+}
+
+/// Answers a write of one image, whose error becomes that of the request. `path` is the image's in the RPC.
+pub(super) fn answer_of_one(
+    answer: Result<(Vec<pb::PutResult>, Option<pb::SessionToken>), RestError>,
+    path: &str,
+) -> Answer {
+    let stored = answer.and_then(|(mut results, session_token)| {
         let result = results.pop().ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
         match result.error {
             Some(error) => Err(RestError::from(error)),
             None => Ok(PutImageResponse { result, session_token }),
         }
     });
-    Ok(stored.map_or_else(|failure| failure.answer("images[0]."), |stored| json_response(&stored)))
+    Ok(stored.map_or_else(|failure| failure.answer(path), |stored| json_response(&stored)))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]

@@ -25,6 +25,7 @@ pub(crate) mod search;
 mod serve;
 #[cfg(test)]
 mod tests;
+pub(crate) mod update;
 
 pub(crate) use call::Gateway;
 pub(crate) use endpoint::{Endpoint, Route};

@@ -19,4 +19,5 @@ pub(crate) use self::executor::{Options, execute};
 pub(crate) use self::plan::Plan;
 pub(crate) use self::planner::plan;
 pub(crate) use self::recommend::recommend;
+pub(crate) use self::relevance::relevance;
 pub(crate) use self::stages::Threshold;

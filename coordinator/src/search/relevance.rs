@@ -8,7 +8,7 @@ use omma_proto::internal::v1::ScoreScale;
 const STEEPNESS: f32 = 3.0;
 
 /// The relevance of a score: 0 to 1, and 0.5 for `scale.alike`.
-pub(super) fn relevance(scale: ScoreScale, score: f32) -> f32 {
+pub(crate) fn relevance(scale: ScoreScale, score: f32) -> f32 {
     let logit = STEEPNESS * (score - scale.alike) / (scale.alike - scale.unrelated);
     1.0 / (1.0 + (-logit).exp())
 }

@@ -5,13 +5,26 @@ use std::collections::BTreeMap;
 use omma_common::error::ApiError;
 use omma_common::file_attributes;
 use omma_common::limits::MAX_ATTRIBUTE_NAME_BYTES;
+use omma_common::schema::update::{byte_count, list_string_count};
 use omma_common::schema::{FieldView, Schema, built_in};
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
-use prost::Message;
 
 use super::at_most;
 use crate::Limits;
+
+/// Checks the attributes of a put or an update.
+pub(super) fn of_caller(
+    field: &str,
+    given: &BTreeMap<String, AttributeValue>,
+    schema: Schema,
+    limits: &Limits,
+) -> Result<(), ApiError> {
+    attributes(field, given, limits)?;
+    list_strings(field, given, limits)?;
+    name_lengths(field, given)?;
+    reserved_names(field, given, schema)
+}
 
 /// Checks the attributes of a new image.
 pub(super) fn attributes(
@@ -20,7 +33,7 @@ pub(super) fn attributes(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     at_most(field, ["has", "entries"], attributes.len(), "max-attributes", limits.max_attributes)?;
-    let bytes = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
+    let bytes = byte_count(attributes);
     at_most(field, ["is", "bytes large"], bytes, "max-attribute-bytes", limits.max_attribute_bytes)?;
     for (name, value) in attributes {
         // The length is left to `name_lengths`.
@@ -35,7 +48,7 @@ pub(super) fn attributes(
 
 /// Checks the attributes of an image's file.
 pub(super) fn of_file(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
-    let bytes = attributes.iter().map(|(name, value)| name.len() + value.encoded_len()).sum();
+    let bytes = byte_count(attributes);
     at_most(field, ["is", "bytes large"], bytes, "file attribute bytes", file_attributes::MAX_BYTES)?;
     attributes.iter().try_for_each(|(name, value)| {
         file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))
@@ -49,11 +62,7 @@ pub(super) fn list_strings(
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    let strings = |value: &AttributeValue| match &value.kind {
-        Some(Kind::StringListValue(list)) => list.values.len(),
-        _ => 0,
-    };
-    let strings = attributes.values().map(strings).sum();
+    let strings = list_string_count(attributes);
     at_most(field, ["has", "strings in its lists"], strings, "max-list-strings", limits.max_list_strings)
 }
 
@@ -69,16 +78,18 @@ pub(super) fn reserved_names(
     attributes: &BTreeMap<String, AttributeValue>,
     schema: Schema,
 ) -> Result<(), ApiError> {
-    for name in attributes.keys() {
-        if name.starts_with(built_in::PREFIX) {
-            return Err(ApiError::field(path, format!("has the name {name:?}, which is Omma's")));
-        }
-        if schema.named(name).is_some_and(FieldView::is_scalar) {
-            return Err(ApiError::field(
-                path,
-                format!("has the name {name:?}, which is that of a field that Omma computes"),
-            ));
-        }
+    attributes.keys().try_for_each(|name| reserved_name(path, name, schema))
+}
+
+pub(super) fn reserved_name(path: &str, name: &str, schema: Schema) -> Result<(), ApiError> {
+    if name.starts_with(built_in::PREFIX) {
+        return Err(ApiError::field(path, format!("has the name {name:?}, which is Omma's")));
+    }
+    if schema.named(name).is_some_and(FieldView::is_scalar) {
+        return Err(ApiError::field(
+            path,
+            format!("has the name {name:?}, which is that of a field that Omma computes"),
+        ));
     }
     Ok(())
 }

@@ -162,11 +162,10 @@ fn usual_name(new: &Field, schema: Schema) -> String {
     format!("{stem:.most$}{ending}", most = MAX_COLLECTION_NAME_BYTES - ending.len())
 }
 
-/// Refuses a name that means something else to an update or a filter.
+/// Refuses a name that means something else to a filter.
 fn check_name(path: &str, new: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
     collection_name(path, &new.name)?;
-    if new.name == built_in::ATTRIBUTES_MASK
-        || new.name.starts_with(built_in::PREFIX)
+    if new.name.starts_with(built_in::PREFIX)
         || (new.is_scalar() && (file_attributes::is_known(&new.name) || new.name == expiry_attribute))
     {
         return Err(ApiError::field(

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, HashMap};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::InvalidName;
 use omma_common::limits::{MAX_BOXES, MAX_FIELDS};
-use omma_common::schema::{FieldView, built_in};
+use omma_common::schema::FieldView;
 use omma_common::{boxes, vector};
 use omma_proto::v1::NewImage;
 use omma_proto::v1::new_image::Content;
 
-use super::attributes::{attributes, list_strings, name_lengths, of_file, reserved_names};
+use super::attributes::{of_caller, of_file};
 use super::values::carry_over;
 use super::{all, at_most, bytes_at_most, collection_name, count, encodable, image_id, named};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
-const MAX_ETAG_BYTES: usize = 64;
+pub(super) const MAX_ETAG_BYTES: usize = 64;
 
 /// Checks the images of one put: each image, and that their ids differ. Normalises embeddings.
 pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &Limits) -> Result<(), ApiError> {
@@ -45,10 +45,7 @@ pub(crate) fn image(
     limits: &Limits,
 ) -> Result<(), ApiError> {
     new_id(&format!("{path}.id"), &image.id, limits)?;
-    attributes(&format!("{path}.attributes"), &image.attributes, limits)?;
-    list_strings(&format!("{path}.attributes"), &image.attributes, limits)?;
-    name_lengths(&format!("{path}.attributes"), &image.attributes)?;
-    reserved_names(&format!("{path}.attributes"), &image.attributes, collection.schema())?;
+    of_caller(&format!("{path}.attributes"), &image.attributes, collection.schema(), limits)?;
     of_file(&format!("{path}.file_attributes"), &image.file_attributes)?;
     if !image.file_attributes.is_empty() && !matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(format!("{path}.file_attributes"), "need a picture"));
@@ -62,9 +59,10 @@ pub(crate) fn image(
     update_mask(&format!("{path}.update_mask"), image, collection)?;
     carry_over(&format!("{path}.carry_over"), image, collection, limits)?;
     match &mut image.content {
-        None if image.embeddings.is_empty() && image.update_mask.is_empty() => {
-            Err(ApiError::field(path, "has neither a picture nor an embedding"))
-        }
+        None if image.embeddings.is_empty() && image.update_mask.is_empty() => Err(ApiError::field(
+            path,
+            "has neither a picture nor an embedding; UpdateAttributes changes attributes alone",
+        )),
         None => Ok(()),
         Some(Content::Picture(bytes)) => {
             let field = format!("{path}.picture");
@@ -119,19 +117,21 @@ fn update_mask(path: &str, image: &NewImage, collection: &Collection) -> Result<
     if mask.is_empty() {
         return Ok(());
     }
-    at_most(path, ["has", "entries"], mask.len(), "fields", MAX_FIELDS + 1)?;
+    at_most(path, ["has", "entries"], mask.len(), "fields", MAX_FIELDS)?;
     if image.if_absent || matches!(image.content, Some(Content::Picture(_))) {
         return Err(ApiError::field(path, "cannot be combined with a picture or if_absent"));
     }
-    for name in mask.iter().filter(|name| *name != built_in::ATTRIBUTES_MASK) {
+    if !image.attributes.is_empty() {
+        return Err(ApiError::field(path, "cannot be combined with attributes: UpdateAttributes changes those"));
+    }
+    for name in mask {
         collection_name(path, name)?;
         if collection.field(path, name)?.is_computed() {
             return Err(ApiError::field(path, format!("names {name:?}, which Omma computes: leave it out")));
         }
     }
-    let attributes = (!image.attributes.is_empty()).then_some(built_in::ATTRIBUTES_MASK);
     let unnamed = image.content.as_ref().map(|_| collection.entry.embedding_field.as_str());
-    let mut given = image.embeddings.keys().map(String::as_str).chain(attributes).chain(unnamed);
+    let mut given = image.embeddings.keys().map(String::as_str).chain(unnamed);
     match given.find(|name| !mask.iter().any(|named| named == name)) {
         Some(name) => Err(ApiError::field(path, format!("lacks {name:?}, which would be ignored"))),
         None => Ok(()),

@@ -7,6 +7,7 @@ mod images;
 mod projection;
 mod reads;
 mod terms;
+pub(crate) mod updates;
 mod values;
 
 use std::any::Any;

@@ -11,7 +11,7 @@ use super::load::{Records, hits, search};
 use super::values;
 use crate::client::{Client, by_vector, retrying, vector_image};
 use crate::cluster::Cluster;
-use crate::history::model::{Answer, Call};
+use crate::history::model::{Answer, Call, unmarked};
 use crate::history::{Operation, Outcome};
 use crate::vectors::{generator, unit_vector};
 
@@ -80,7 +80,7 @@ pub async fn any_replica_agrees(
             async move { client.search(request).await }
         });
         let found = hits(seen, value, answer.await?.get_ref());
-        let expected = present.get(&id).copied();
+        let expected = present.get(&id).copied().map(unmarked);
         let hit = found.iter().find(|(hit, _)| *hit == id).map(|(_, value)| *value);
         ensure!(hit == expected, "{collection}: a search at level ANY hits {id} with {hit:?}, it is {expected:?}");
     }

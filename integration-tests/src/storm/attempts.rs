@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use omma_common::error::{Reason, reason_of};
 use omma_proto::RpcStatus;
-use omma_proto::v1::PutImagesResponse;
+use omma_proto::v1::{PutImagesResponse, UpdateAttributesRequest, UpdateAttributesResponse};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, timeout};
@@ -90,6 +90,17 @@ pub(super) fn of_one(answer: Response<PutImagesResponse>) -> Result<PutImagesRes
         None => Ok(answer),
         Some(error) => Err(status_of(error)),
     }
+}
+
+/// Sends one update. An absent image and an unmet condition are answers, and its other errors become those of the call.
+pub(super) async fn update_one(
+    client: Client,
+    update: UpdateAttributesRequest,
+) -> Result<UpdateAttributesResponse, Status> {
+    let answer = client.images().update_attributes(request(update)).await?.into_inner();
+    let error = answer.results.first().and_then(|result| result.error.as_ref()).map(status_of);
+    let is_answer = |error: &Status| matches!(reason_of(error), Some(Reason::ImageNotFound | Reason::ConditionNotMet));
+    error.filter(|error| !is_answer(error)).map_or(Ok(answer), Err)
 }
 
 fn status_of(error: &RpcStatus) -> Status {

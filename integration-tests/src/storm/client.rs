@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use omma_proto::v1::{
     Consistency, DeleteImagesRequest, DeleteImagesResponse, GetImageRequest, Image, PutEffect, PutImagesRequest,
-    PutImagesResponse, SessionToken,
+    PutImagesResponse, SessionToken, UpdateAttributesRequest, UpdateAttributesResponse,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
 use tonic::{Code, Response, Status};
 
-use super::attempts::{RequestOutcome, of_one, request, retry};
+use super::attempts::{RequestOutcome, of_one, request, retry, update_one};
 use super::load::{Records, hits, search};
 use super::values;
 use crate::client::{Client, request_id};
@@ -87,6 +87,11 @@ fn put_answer(answer: &PutImagesResponse) -> Option<Answer> {
     Some(Answer::Put(effect(answer.results.first()?.effect())?))
 }
 
+fn update_answer(answer: &UpdateAttributesResponse) -> Option<Answer> {
+    let result = answer.results.first()?;
+    if result.error.is_some() { Some(Answer::NotUpdated) } else { effect(result.effect()).map(Answer::Put) }
+}
+
 fn delete_answer(answer: &DeleteImagesResponse) -> Option<Answer> {
     Some(Answer::Deleted(answer.deleted_count > 0))
 }
@@ -105,10 +110,11 @@ impl Worker {
     async fn change_contested_image(&mut self) {
         let generation = self.seen.history.now() / GENERATION_MICROS;
         let id = format!("hot-{generation}-{}", self.rng.random_range(0..CONTESTED));
-        match self.rng.random_range(0..20) {
+        match self.rng.random_range(0..25) {
             0..7 => drop(self.put(&id).await),
             7..10 => drop(self.delete(&id).await),
             10..15 => self.get(&id).await,
+            15..20 => self.update(&id).await,
             _ => {
                 let value = self.seen.last_put().get(&id).copied();
                 self.find(&id, value.unwrap_or(0)).await;
@@ -162,6 +168,19 @@ impl Worker {
         };
         let written = self.write(id, Call::Put(value), call, put_answer, |a| a.session_token).await;
         (value, written)
+    }
+
+    async fn update(&mut self, id: &str) {
+        let (is_second, mark) = (self.rng.random(), self.rng.random_range(0..8));
+        let condition = self.rng.random_bool(0.4).then(|| self.seen.last_put().get(id).copied()).flatten();
+        let message = UpdateAttributesRequest {
+            collection: self.seen.collection.clone(),
+            updates: vec![values::update(id, is_second, mark, condition)],
+            request_id: request_id(),
+            ..Default::default()
+        };
+        let call = move |client| update_one(client, message.clone());
+        self.write(id, Call::Update { is_second, mark, condition }, call, update_answer, |a| a.session_token).await;
     }
 
     async fn delete(&mut self, id: &str) -> Written {

@@ -1,4 +1,4 @@
-//! A storm while subscriptions are followed. Clients store and replace images and repeat their requests, a shard group is added, and
+//! A storm while subscriptions are followed. Clients store, replace and update images and repeat their requests, a shard group is added, and
 //! two are taken away.
 //!
 //! The events must be the acknowledged writes that match by brute force, each once; a write of unknown outcome may be among them.
@@ -13,9 +13,10 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
 use omma_proto::v1::*;
 use rand::RngExt;
+use rand::rngs::StdRng;
 use tokio::time::{sleep, timeout};
 
-use super::attempts::{RequestOutcome, of_one, request, retry};
+use super::attempts::{RequestOutcome, of_one, request, retry, update_one};
 use super::schedule::draw;
 use super::{StormOptions, inject, values};
 use crate::client::{Client, request_id, retrying, vector_image};
@@ -113,7 +114,7 @@ impl World {
         Ok(Self { seed, clients, queries, stop_writing: false.into(), stop_reading: false.into() })
     }
 
-    /// Gives each of its ids two embeddings, and sends some requests again after their answers.
+    /// Gives each of its ids two embeddings and then a mark, and sends some requests again after their answers.
     async fn write(&self, writer: usize) -> Result<Vec<Write>> {
         let (mut rng, mut writes) = (generator(self.seed, writer as u64), Vec::new());
         for number in (0..).take_while(|_| !self.stop_writing.load(Ordering::Relaxed)) {
@@ -134,9 +135,36 @@ impl World {
                 retry(&self.clients, &mut rng, send).await;
             }
             writes.push(Write { id, embedding, is_marked, is_acknowledged });
+            // A put of unknown outcome could still give the image another embedding.
+            if let [.., first, last] = &writes[..]
+                && first.id == last.id
+                && first.is_acknowledged
+                && last.is_acknowledged
+            {
+                let update = self.mark(last, &mut rng).await?;
+                writes.extend(update);
+            }
             sleep(Duration::from_millis(rng.random_range(0..40))).await;
         }
         Ok(writes)
+    }
+
+    /// Updates the image of a put.
+    async fn mark(&self, put: &Write, rng: &mut StdRng) -> Result<Option<Write>> {
+        let updates = vec![omma_client::attribute_update(&put.id, [(MARK, omma_client::attributes::integer(2))])];
+        let update = UpdateAttributesRequest {
+            collection: COLLECTION.into(),
+            updates,
+            request_id: request_id(),
+            collection_uid: 0,
+        };
+        let is_acknowledged = match retry(&self.clients, rng, |client| update_one(client, update.clone())).await {
+            RequestOutcome::Answered(_) => true,
+            RequestOutcome::Unknown => false,
+            RequestOutcome::Refused => return Ok(None),
+            RequestOutcome::Unexplained(status) => bail!("an update has failed: {status:?}"),
+        };
+        Ok(Some(Write { id: put.id.clone(), embedding: put.embedding.clone(), is_marked: true, is_acknowledged }))
     }
 
     async fn move_slots(&self, cluster: &Cluster, lasts: Duration) -> Result<()> {
@@ -156,7 +184,7 @@ impl World {
         for client in self.clients.iter().cycle().take_while(|_| !self.stop_reading.load(Ordering::Relaxed)) {
             sleep(Duration::from_millis(50)).await;
             let (collection, subscription) = (COLLECTION.into(), format!("s{number}"));
-            let follow = FollowEventsRequest { collection, subscription, cursor: cursor.clone(), only_new: false };
+            let follow = FollowEventsRequest { collection, subscription, cursor: cursor.clone(), ..Default::default() };
             let Ok(mut stream) = client.subscriptions().follow_events(follow).await else { continue };
             while let Ok(Ok(Some(page))) = timeout(Duration::from_secs(2), stream.get_mut().message()).await {
                 ensure!(!page.missed, "no event is old enough to be missed");

@@ -1,9 +1,12 @@
 //! Test values. Each is a number that an image stores as an attribute and as an embedding, so that both can be compared.
 
+use omma_client::attributes::integer;
+use omma_client::filter::equals;
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{AttributeValue, Image, NewImage};
+use omma_proto::v1::{AttributeUpdate, AttributeValue, Image, NewImage};
 
 use crate::client::vector_image;
+use crate::history::model::{marked, unmarked};
 use crate::vectors::{generator, unit_vector};
 
 /// Dimension of the embeddings. From this one on, searches walk a graph by half of the stored bytes.
@@ -11,12 +14,13 @@ pub const DIMENSION: usize = 128;
 /// Least score between equal embeddings. Different ones do not reach it by chance.
 pub const SAME: f32 = 0.999;
 const ATTRIBUTE: &str = "value";
+const MARKS: [&str; 2] = ["first", "second"];
 /// Offset of the random generator for values.
 const PART: u64 = 0x7A1E_0000_0000_0000;
 
 /// The embedding of `value`.
 pub fn vector(seed: u64, value: u64) -> Vec<f32> {
-    unit_vector(&mut generator(seed, PART ^ value), DIMENSION)
+    unit_vector(&mut generator(seed, PART ^ unmarked(value)), DIMENSION)
 }
 
 /// An image with this value.
@@ -27,7 +31,17 @@ pub fn image(seed: u64, id: &str, value: u64) -> NewImage {
     image
 }
 
-/// The value in the attributes.
+/// See [`crate::history::model::Call::Update`].
+pub fn update(id: &str, is_second: bool, mark: u8, condition: Option<u64>) -> AttributeUpdate {
+    let name = MARKS[usize::from(is_second)];
+    AttributeUpdate {
+        remove: Vec::from_iter((mark == 0).then(|| name.to_owned())),
+        condition: condition.map(|value| equals(ATTRIBUTE, integer(value as i64))),
+        ..omma_client::attribute_update(id, (mark > 0).then(|| (name, integer(mark.into()))))
+    }
+}
+
+/// The value in the attributes, without its marks.
 pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) -> Option<u64> {
     let (_, found) = attributes.into_iter().find(|(name, _)| *name == ATTRIBUTE)?;
     match found.kind {
@@ -43,8 +57,12 @@ pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a A
 pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
     let value = of_attributes(&image.attributes).ok_or_else(|| format!("{image:?} has no value"))?;
     let stored = image.embeddings.values().next().map(|e| e.values.as_slice()).unwrap_or_default();
+    let [first, second] = MARKS.map(|name| match image.attributes.get(name).and_then(|mark| mark.kind.as_ref()) {
+        Some(Kind::IntegerValue(mark)) => *mark as u8,
+        _ => 0,
+    });
     match dot(&vector(seed, value), stored) >= SAME {
-        true => Ok(value),
+        true => Ok(marked(marked(value, false, first), true, second)),
         false => Err(format!("{image:?} has another value's embedding")),
     }
 }

@@ -61,6 +61,7 @@ mod subscriptions;
 mod tenants;
 mod thousand_pictures;
 mod traces;
+mod updates;
 mod waiting_readers;
 mod wiped_node;
 mod write_and_search;

@@ -68,7 +68,7 @@ const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
 const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 
 /// The cases of images, which run once more through an alias that is switched in between.
-const OF_IMAGES: [(&str, &str); 7] = [
+const OF_IMAGES: [(&str, &str); 10] = [
     (
         "POST /v1/collections/{collection}/restore/images",
         r#"POST collections/$/restore/images {"images": [{"id": "a", "values": [{"field": "default", "value": "CggAAIA/AAAAAA=="}]}]}"#,
@@ -79,6 +79,15 @@ const OF_IMAGES: [(&str, &str); 7] = [
         r#"POST collections/$/images {"images": [{"id": "a", "embedding": [1, 1]}]}"#,
     ),
     ("POST /v1/collections/{collection}/ingest", r#"POST collections/$/ingest {"id": "a", "embedding": [1, 1]}"#),
+    ("PATCH /v1/collections/{collection}/images/{id}", r#"PATCH collections/$/images/a {"set": {"v": 7}}"#),
+    (
+        "POST /v1/collections/{collection}/update",
+        r#"POST collections/$/update {"updates": [{"id": "a", "remove": ["v"], "condition": "v = 2"}]}"#,
+    ),
+    (
+        "POST /v1/collections/{collection}/update-matching",
+        r#"POST collections/$/update-matching {"filter": "v > 0", "set": {"v": 7}}"#,
+    ),
     ("DELETE /v1/collections/{collection}/images/{id}", "DELETE collections/$/images/a"),
     ("POST /v1/collections/{collection}/delete", r#"POST collections/$/delete {"ids": ["a"]}"#),
     ("POST /v1/collections/{collection}/delete-matching", r#"POST collections/$/delete-matching {"filter": "v > 0"}"#),

@@ -12,3 +12,4 @@ mod power_loss;
 mod probes;
 mod quality;
 mod restart_100k;
+mod update_cost;

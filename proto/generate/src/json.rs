@@ -66,7 +66,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
     match (message, name) {
         _ if READ_BY_REST.contains(&kind) => return vec![serde("skip")],
         ("BatchSearchResult", "response") => return vec![serde("flatten")],
-        ("BackupMetadata" | "DeleteMatchingImagesResponse", _) => {}
+        ("BackupMetadata" | "DeleteMatchingImagesResponse" | "UpdateMatchingImagesResponse", _) => {}
         _ if !is_list && ["Alias", "Collection", "Image", "Job", "Subscription"].contains(&kind) => {
             return vec![serde("flatten"), "#[schemars(required)]".into()];
         }
@@ -92,7 +92,8 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_read: bool) -> Vec
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
         "carry_over" | "missing_counts" | "scores" | "seed_id" | "verified" | "weights" => Some("crate::json::is_default"),
-        "duplicates" if message == "PutResult" => Some("crate::json::is_default"),
+        "attributes" | "image_deleted" if message == "Event" => Some("crate::json::is_default"),
+        "duplicates" | "dropped_fields" if message == "PutResult" => Some("crate::json::is_default"),
         "fields" if kind == "FieldsEntry" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_picture" | "thumbnail" | "unknown_attributes" => Some("crate::json::is_default"),
         _ => None,

@@ -467,12 +467,12 @@ pub struct Subscription {
     /// As the name of a collection. Unique within its collection.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The words or the id that it looks for; both are empty for a picture or an embedding.
+    /// The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone.
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub image_id: ::prost::alloc::string::String,
-    /// Name of the field that is compared.
+    /// Name of the field that is compared; empty for a filter alone.
     #[prost(string, tag = "4")]
     pub field: ::prost::alloc::string::String,
     /// Images with this score or a higher one match.
@@ -509,13 +509,13 @@ impl ::prost::Name for Subscription {
 pub struct Event {
     #[prost(string, tag = "1")]
     pub image_id: ::prost::alloc::string::String,
-    /// See Hit.score and Hit.box.
+    /// See Hit.score and Hit.box. For a filter alone, the score is 1.
     #[prost(float, tag = "2")]
     pub score: f32,
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// When it was stored, by the clock of a server.
+    /// When it was stored or updated, by the clock of a server.
     #[prost(message, optional, tag = "4")]
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -523,6 +523,20 @@ pub struct Event {
     /// For reading on after this event.
     #[prost(string, tag = "5")]
     pub cursor: ::prost::alloc::string::String,
+    /// See Hit.relevance. Absent for a filter alone.
+    #[prost(float, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relevance: ::core::option::Option<f32>,
+    /// With include_attributes: those that the image has when the event is read, or that it is deleted or has expired by then.
+    #[prost(btree_map = "string, message", tag = "7")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    #[prost(bool, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub image_deleted: bool,
 }
 impl ::prost::Name for Event {
     const NAME: &'static str = "Event";
@@ -544,7 +558,7 @@ pub struct CreateSubscriptionRequest {
     /// See Subscription.name. A collection has up to 1000, of 6 MiB with their embeddings; a cluster has up to 12 MiB.
     #[prost(string, tag = "2")]
     pub subscription: ::prost::alloc::string::String,
-    /// What to look for: exactly one of these four. See Query. Colours among the words are a condition.
+    /// What to look for: one of these four, or none if the filter alone decides. See Query. Colours among the words are a condition.
     #[prost(bytes = "bytes", tag = "3")]
     #[serde(with = "crate::json::Base64")]
     pub picture: ::prost::bytes::Bytes,
@@ -700,6 +714,9 @@ pub struct ListEventsRequest {
     #[prost(message, optional, tag = "6")]
     #[serde(with = "crate::json::Seconds")]
     pub wait: ::core::option::Option<::prost_types::Duration>,
+    /// See Event.attributes.
+    #[prost(bool, tag = "7")]
+    pub include_attributes: bool,
 }
 impl ::prost::Name for ListEventsRequest {
     const NAME: &'static str = "ListEventsRequest";
@@ -749,6 +766,8 @@ pub struct FollowEventsRequest {
     pub cursor: ::prost::alloc::string::String,
     #[prost(bool, tag = "4")]
     pub only_new: bool,
+    #[prost(bool, tag = "5")]
+    pub include_attributes: bool,
 }
 impl ::prost::Name for FollowEventsRequest {
     const NAME: &'static str = "FollowEventsRequest";
@@ -875,8 +894,8 @@ pub mod subscription_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Creates a subscription. After it returns, each put that creates or changes a matching image makes exactly one event.
-        /// Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+        /// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
+        /// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
         pub async fn create_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateSubscriptionRequest>,
@@ -1024,8 +1043,8 @@ pub mod subscription_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionServiceServer.
     #[async_trait]
     pub trait SubscriptionService: std::marker::Send + std::marker::Sync + 'static {
-        /// Creates a subscription. After it returns, each put that creates or changes a matching image makes exactly one event.
-        /// Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+        /// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
+        /// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
         async fn create_subscription(
             &self,
             request: tonic::Request<super::CreateSubscriptionRequest>,
@@ -5513,6 +5532,169 @@ pub mod collection_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A stored image that shows what another picture shows.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Duplicate {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// How the stored image relates to that picture.
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relation: ::core::option::Option<Relation>,
+    /// See Hit.score.
+    #[prost(float, tag = "3")]
+    pub score: f32,
+}
+impl ::prost::Name for Duplicate {
+    const NAME: &'static str = "Duplicate";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Duplicate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Duplicate".into()
+    }
+}
+/// How an image relates to another picture. Places are fractions of a picture's width and height, from its top left corner.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Relation {
+    #[prost(enumeration = "DuplicateKind", tag = "1")]
+    #[serde(with = "crate::json::Named::<DuplicateKind>")]
+    pub kind: i32,
+    /// With PART_OF: the image is the whole, and the other picture is the part.
+    #[prost(bool, tag = "2")]
+    pub is_whole: bool,
+    /// With PART_OF: where the part lies in the whole.
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#box: ::core::option::Option<BoundingBox>,
+    /// Six numbers a to f, as in matrix() of CSS: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other.
+    #[prost(float, repeated, tag = "4")]
+    pub transform: ::prost::alloc::vec::Vec<f32>,
+    #[prost(enumeration = "Difference", repeated, tag = "5")]
+    #[serde(with = "crate::json::AllNamed::<Difference>")]
+    pub differences: ::prost::alloc::vec::Vec<i32>,
+    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
+    /// sharpness.
+    #[prost(bool, tag = "6")]
+    pub is_edited: bool,
+    /// The same the other way round.
+    #[prost(bool, tag = "7")]
+    pub other_is_edited: bool,
+}
+impl ::prost::Name for Relation {
+    const NAME: &'static str = "Relation";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.Relation".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.Relation".into()
+    }
+}
+/// What two pictures are to each other.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DuplicateKind {
+    Unspecified = 0,
+    /// The same bytes; without pictures, the same embedding.
+    Identical = 1,
+    /// Recompressed, resized, turned, mirrored, grey, or with a caption.
+    SamePicture = 2,
+    /// One is a crop of the other, or was pasted into it.
+    PartOf = 3,
+    /// No copy: the same scene a moment later or a step aside, or the same layout with other content.
+    AnotherShot = 4,
+    /// No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
+    RawPair = 5,
+}
+impl DuplicateKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DUPLICATE_KIND_UNSPECIFIED",
+            Self::Identical => "DUPLICATE_KIND_IDENTICAL",
+            Self::SamePicture => "DUPLICATE_KIND_SAME_PICTURE",
+            Self::PartOf => "DUPLICATE_KIND_PART_OF",
+            Self::AnotherShot => "DUPLICATE_KIND_ANOTHER_SHOT",
+            Self::RawPair => "DUPLICATE_KIND_RAW_PAIR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DUPLICATE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "DUPLICATE_KIND_IDENTICAL" => Some(Self::Identical),
+            "DUPLICATE_KIND_SAME_PICTURE" => Some(Self::SamePicture),
+            "DUPLICATE_KIND_PART_OF" => Some(Self::PartOf),
+            "DUPLICATE_KIND_ANOTHER_SHOT" => Some(Self::AnotherShot),
+            "DUPLICATE_KIND_RAW_PAIR" => Some(Self::RawPair),
+            _ => None,
+        }
+    }
+}
+/// In what two pictures differ once they are aligned.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Difference {
+    Unspecified = 0,
+    Turned = 1,
+    Mirrored = 2,
+    /// One of them is grey.
+    Grey = 3,
+    Brightness = 4,
+    /// One is blurred, or more compressed.
+    Sharpness = 5,
+    /// One has a caption or a watermark.
+    Overlay = 6,
+    Colours = 7,
+    Content = 8,
+}
+impl Difference {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DIFFERENCE_UNSPECIFIED",
+            Self::Turned => "DIFFERENCE_TURNED",
+            Self::Mirrored => "DIFFERENCE_MIRRORED",
+            Self::Grey => "DIFFERENCE_GREY",
+            Self::Brightness => "DIFFERENCE_BRIGHTNESS",
+            Self::Sharpness => "DIFFERENCE_SHARPNESS",
+            Self::Overlay => "DIFFERENCE_OVERLAY",
+            Self::Colours => "DIFFERENCE_COLOURS",
+            Self::Content => "DIFFERENCE_CONTENT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DIFFERENCE_UNSPECIFIED" => Some(Self::Unspecified),
+            "DIFFERENCE_TURNED" => Some(Self::Turned),
+            "DIFFERENCE_MIRRORED" => Some(Self::Mirrored),
+            "DIFFERENCE_GREY" => Some(Self::Grey),
+            "DIFFERENCE_BRIGHTNESS" => Some(Self::Brightness),
+            "DIFFERENCE_SHARPNESS" => Some(Self::Sharpness),
+            "DIFFERENCE_OVERLAY" => Some(Self::Overlay),
+            "DIFFERENCE_COLOURS" => Some(Self::Colours),
+            "DIFFERENCE_CONTENT" => Some(Self::Content),
+            _ => None,
+        }
+    }
+}
 /// Long work on the images of a collection.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
@@ -5540,6 +5722,7 @@ pub struct Job {
     #[prost(uint64, tag = "7")]
     pub remaining_count: u64,
     /// Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+    /// Those of an update are only counted.
     #[prost(uint64, tag = "8")]
     pub skipped_count: u64,
     /// Recent rate; 0 unless the job is running.
@@ -5848,6 +6031,8 @@ pub enum JobKind {
     Backfill = 2,
     /// Looks for the copies of each image. When none remains, it forms the groups.
     FindDuplicates = 3,
+    /// Sets and removes attributes of the images that satisfy a filter.
+    UpdateMatching = 4,
 }
 impl JobKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -5860,6 +6045,7 @@ impl JobKind {
             Self::DeleteMatching => "JOB_KIND_DELETE_MATCHING",
             Self::Backfill => "JOB_KIND_BACKFILL",
             Self::FindDuplicates => "JOB_KIND_FIND_DUPLICATES",
+            Self::UpdateMatching => "JOB_KIND_UPDATE_MATCHING",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -5869,6 +6055,7 @@ impl JobKind {
             "JOB_KIND_DELETE_MATCHING" => Some(Self::DeleteMatching),
             "JOB_KIND_BACKFILL" => Some(Self::Backfill),
             "JOB_KIND_FIND_DUPLICATES" => Some(Self::FindDuplicates),
+            "JOB_KIND_UPDATE_MATCHING" => Some(Self::UpdateMatching),
             _ => None,
         }
     }
@@ -5972,8 +6159,8 @@ pub mod job_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Shows and controls long work. AddField, DeleteMatchingImages and FindDuplicates start jobs. The cluster runs them at a
-    /// lower priority than requests, and goes on with them after the failure of a node or a move.
+    /// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
+    /// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
     #[derive(Debug, Clone)]
     pub struct JobServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6266,8 +6453,8 @@ pub mod job_service_server {
             tonic::Status,
         >;
     }
-    /// Shows and controls long work. AddField, DeleteMatchingImages and FindDuplicates start jobs. The cluster runs them at a
-    /// lower priority than requests, and goes on with them after the failure of a node or a move.
+    /// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
+    /// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
     #[derive(Debug)]
     pub struct JobServiceServer<T> {
         inner: Arc<T>,
@@ -6650,6 +6837,1894 @@ pub mod job_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "omma.v1.JobService";
     impl<T> tonic::server::NamedService for JobServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// An image to store.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NewImage {
+    /// See Image.id.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// At most 64 attributes with names of up to 256 bytes, 64 KiB in total. They replace all previous ones. No
+    /// name may begin with "omma.", or be that of a field of the kind NUMBER or KEYWORDS.
+    #[prost(btree_map = "string, message", tag = "4")]
+    pub attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// Encodes the picture even if the same one is stored under this id: its embedding and thumbnail may be of an older
+    /// version of Omma. Without effect on an embedding.
+    #[prost(bool, tag = "5")]
+    pub reencode: bool,
+    /// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
+    /// its error is IMAGE_CHANGED: read the image again. Empty: no condition.
+    #[prost(string, tag = "6")]
+    pub if_match: ::prost::alloc::string::String,
+    /// Like if_match, but there must be no image with this id. An image that has expired counts as absent.
+    #[prost(bool, tag = "7")]
+    pub if_absent: bool,
+    /// Embeddings that were computed elsewhere, by the names of their fields. They may stand alone. Beside a picture, they
+    /// can only be for supplied fields. An image that gets its first picture, or the same one again, keeps those
+    /// that the put leaves out.
+    #[prost(btree_map = "string, message", tag = "8")]
+    pub embeddings: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Embedding,
+    >,
+    /// Changes only these supplied fields of the stored image, by their names. A field that this message lacks is removed. There
+    /// must be neither a picture nor attributes, which UpdateAttributes changes. IMAGE_NOT_FOUND if there is no such image.
+    #[prost(string, repeated, tag = "9")]
+    pub update_mask: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What the sender knows of the picture's file, such as its folder or the content of a sidecar: see
+    /// Image.file_attributes for the names. These win over what the server reads. They need a picture, and stay while it does.
+    #[prost(btree_map = "string, message", tag = "10")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// Asks whether the picture is here already: see PutResult.duplicates. It is stored either way. Needs the right to read.
+    #[prost(bool, tag = "11")]
+    pub find_duplicates: bool,
+    /// Up to 16 things in the picture, such as a detector finds. They are its regions, in place of a grid, and stay while the
+    /// picture does. The collection must have regions: see Field.source.
+    #[prost(message, repeated, tag = "12")]
+    pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
+    /// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
+    /// new image gets the old one's supplied embeddings, and what is known and decided about its duplicates.
+    #[prost(bytes = "vec", tag = "13")]
+    pub carry_over: ::prost::alloc::vec::Vec<u8>,
+    /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
+    /// from the picture. Otherwise the error of such a put is IMAGE_HAS_PICTURE.
+    #[prost(bool, tag = "14")]
+    pub drop_picture: bool,
+    #[prost(oneof = "new_image::Content", tags = "2, 3")]
+    pub content: ::core::option::Option<new_image::Content>,
+}
+/// Nested message and enum types in `NewImage`.
+pub mod new_image {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Content {
+        /// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera's raw file, whose
+        /// preview is used. Of an animation, the first frame that shows something is used; of several pages, the first.
+        #[prost(bytes, tag = "2")]
+        Picture(::prost::bytes::Bytes),
+        /// An embedding that was computed elsewhere, for Collection.embedding_field.
+        #[prost(message, tag = "3")]
+        Embedding(super::Embedding),
+    }
+}
+impl ::prost::Name for NewImage {
+    const NAME: &'static str = "NewImage";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.NewImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.NewImage".into()
+    }
+}
+/// The result for one image.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutResult {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(enumeration = "PutEffect", tag = "2")]
+    #[serde(with = "crate::json::Named::<PutEffect>")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub effect: i32,
+    /// Absent or code 0 if the image is stored.
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Failure")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: ::core::option::Option<::tonic_types::Status>,
+    /// With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other.
+    #[prost(message, repeated, tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+    /// The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
+    /// embeddings of another picture, or omma.thumbnail.
+    #[prost(string, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub dropped_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for PutResult {
+    const NAME: &'static str = "PutResult";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PutResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PutResult".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 256 images with different ids.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(skip)]
+    pub images: ::prost::alloc::vec::Vec<NewImage>,
+    /// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
+    /// A retry with the same request id and the same credentials has no second effect and gets the answer of the
+    /// first call, even if the alias has been switched since. Images that the first call did not store go to the collection
+    /// that has the alias then. A retry is refused if the collection or the alias was deleted, or if the alias now leads to
+    /// another vector space. Another request with the same id is refused by the shard groups that got the first one. The
+    /// cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), whatever the load. A later
+    /// retry counts as a new request.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PutImagesRequest {
+    const NAME: &'static str = "PutImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PutImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PutImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutImagesResponse {
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<PutResult>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: ::core::option::Option<SessionToken>,
+}
+impl ::prost::Name for PutImagesResponse {
+    const NAME: &'static str = "PutImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.PutImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.PutImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IngestImagesRequest {
+    /// Required in the first message; later ones may leave it out. If it is an alias, the stream keeps the collection that
+    /// had the alias at the beginning.
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Chosen by the caller. The answer has the same number.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    #[prost(message, optional, tag = "3")]
+    #[serde(skip)]
+    pub image: ::core::option::Option<NewImage>,
+    /// See PutImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
+    /// id as an earlier one writes to that one's collection.
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Keeps an operation of several calls in one collection: set it to the collection_uid of the first answer. The call is
+    /// then about that collection, whichever one has the name or alias by now; NOT_FOUND if it was deleted. 0: by name.
+    #[prost(uint64, tag = "5")]
+    pub collection_uid: u64,
+}
+impl ::prost::Name for IngestImagesRequest {
+    const NAME: &'static str = "IngestImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.IngestImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.IngestImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IngestImagesResponse {
+    /// Number of the request that this answers.
+    #[prost(uint64, tag = "1")]
+    pub sequence: u64,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: ::core::option::Option<PutResult>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: ::core::option::Option<SessionToken>,
+    /// Collection.uid of the collection that was written to; 0 if the write did not get that far.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+}
+impl ::prost::Name for IngestImagesResponse {
+    const NAME: &'static str = "IngestImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.IngestImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.IngestImagesResponse".into()
+    }
+}
+/// A change of the attributes of one stored image.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AttributeUpdate {
+    /// IMAGE_NOT_FOUND if there is no such image, or it has expired; with if_match, IMAGE_CHANGED.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Attributes to add or overwrite. The limits of NewImage.attributes hold for all that the image has afterwards.
+    #[prost(btree_map = "string, message", tag = "2")]
+    #[serde(deserialize_with = "crate::json::map")]
+    pub set: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// Names of up to 64 attributes to remove, none of them in set. The image need not have them.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub remove: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Removes all attributes that are not in set.
+    #[prost(bool, tag = "4")]
+    pub remove_others: bool,
+    /// See NewImage.if_match.
+    #[prost(string, tag = "5")]
+    pub if_match: ::prost::alloc::string::String,
+    /// Updates the image only if it satisfies this filter of up to 4 KiB, such as "revision < 7". Otherwise its error is
+    /// CONDITION_NOT_MET.
+    #[prost(message, optional, tag = "6")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: ::core::option::Option<Filter>,
+    /// File attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been stored as a picture.
+    #[prost(btree_map = "string, message", tag = "7")]
+    #[serde(deserialize_with = "crate::json::map")]
+    pub file_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+}
+impl ::prost::Name for AttributeUpdate {
+    const NAME: &'static str = "AttributeUpdate";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.AttributeUpdate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.AttributeUpdate".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateAttributesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 1000 updates with different ids. Their conditions may have 256 KiB in total.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub updates: ::prost::alloc::vec::Vec<AttributeUpdate>,
+    /// See PutImagesRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+}
+impl ::prost::Name for UpdateAttributesRequest {
+    const NAME: &'static str = "UpdateAttributesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UpdateAttributesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UpdateAttributesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateAttributesResponse {
+    /// In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<PutResult>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: ::core::option::Option<SessionToken>,
+}
+impl ::prost::Name for UpdateAttributesResponse {
+    const NAME: &'static str = "UpdateAttributesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UpdateAttributesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UpdateAttributesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateMatchingImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
+    /// written while the job runs may or may not be updated.
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<Filter>,
+    /// See AttributeUpdate.set and AttributeUpdate.remove.
+    #[prost(btree_map = "string, message", tag = "3")]
+    #[serde(deserialize_with = "crate::json::map")]
+    pub set: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub remove: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Updates all images. There must be no filter.
+    #[prost(bool, tag = "5")]
+    pub all_images: bool,
+    /// See DeleteMatchingImagesRequest.allow_unknown_attributes.
+    #[prost(bool, tag = "6")]
+    pub allow_unknown_attributes: bool,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "7")]
+    pub collection_uid: u64,
+    /// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+    #[prost(string, tag = "8")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for UpdateMatchingImagesRequest {
+    const NAME: &'static str = "UpdateMatchingImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UpdateMatchingImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UpdateMatchingImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateMatchingImagesResponse {
+    /// Its done_count is the number of images that it has changed, and its skipped_count of those whose attributes would have
+    /// exceeded a limit. Unless it is done, follow it with GetJob.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: ::core::option::Option<Job>,
+    /// Collection.uid of the collection that the call was about.
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
+    /// See ListImagesResponse.unknown_attributes.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for UpdateMatchingImagesResponse {
+    const NAME: &'static str = "UpdateMatchingImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.UpdateMatchingImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.UpdateMatchingImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetImageRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub include_embeddings: bool,
+    #[prost(enumeration = "Consistency", tag = "4")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "6")]
+    pub include_thumbnail: bool,
+}
+impl ::prost::Name for GetImageRequest {
+    const NAME: &'static str = "GetImageRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetImageRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetImageRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetImageResponse {
+    #[prost(message, optional, tag = "1")]
+    #[serde(flatten)]
+    #[schemars(required)]
+    pub image: ::core::option::Option<Image>,
+}
+impl ::prost::Name for GetImageResponse {
+    const NAME: &'static str = "GetImageResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.GetImageResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.GetImageResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchGetImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 1000.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub include_embeddings: bool,
+    #[prost(enumeration = "Consistency", tag = "4")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "5")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+    #[prost(bool, tag = "6")]
+    pub include_thumbnail: bool,
+    #[prost(bool, tag = "7")]
+    pub include_carry_over: bool,
+}
+impl ::prost::Name for BatchGetImagesRequest {
+    const NAME: &'static str = "BatchGetImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BatchGetImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BatchGetImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchGetImagesResponse {
+    /// In the order of the request, without those that do not exist.
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<Image>,
+}
+impl ::prost::Name for BatchGetImagesResponse {
+    const NAME: &'static str = "BatchGetImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.BatchGetImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.BatchGetImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 1000.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See PutImagesRequest.request_id.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+    /// For some of the ids, the Image.etag that the image must still have. Otherwise it stays, and is not counted.
+    #[prost(btree_map = "string, string", tag = "5")]
+    #[serde(deserialize_with = "crate::json::map")]
+    pub if_match: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+impl ::prost::Name for DeleteImagesRequest {
+    const NAME: &'static str = "DeleteImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteImagesResponse {
+    /// Number of images that were deleted.
+    #[prost(uint32, tag = "1")]
+    pub deleted_count: u32,
+    #[prost(message, optional, tag = "2")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_token: ::core::option::Option<SessionToken>,
+    /// Collection.uid of the collection that the call was about.
+    #[prost(uint64, tag = "3")]
+    pub collection_uid: u64,
+}
+impl ::prost::Name for DeleteImagesResponse {
+    const NAME: &'static str = "DeleteImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Absent: all images.
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Only images whose id begins with this.
+    #[prost(string, tag = "3")]
+    pub id_prefix: ::prost::alloc::string::String,
+    /// Absent: ordered by id, byte by byte.
+    #[prost(message, optional, tag = "4")]
+    #[serde(skip)]
+    pub order: ::core::option::Option<ImageOrder>,
+    /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
+    #[prost(int32, tag = "5")]
+    pub page_size: i32,
+    /// next_page_token of the previous page. All other fields must be the same. If the collection's name is an alias, all
+    /// pages are of the collection that had it for the first one.
+    #[prost(string, tag = "6")]
+    pub page_token: ::prost::alloc::string::String,
+    #[prost(bool, tag = "7")]
+    pub include_embeddings: bool,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
+    #[prost(enumeration = "Consistency", tag = "9")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+}
+impl ::prost::Name for ListImagesRequest {
+    const NAME: &'static str = "ListImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListImagesRequest".into()
+    }
+}
+/// Orders by a number or a time. Images with equal values are ordered by id, ascending. Images without the attribute are not
+/// listed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageOrder {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub descending: bool,
+    /// Order by Image.create_time instead of an attribute.
+    #[prost(bool, tag = "3")]
+    pub by_create_time: bool,
+}
+impl ::prost::Name for ImageOrder {
+    const NAME: &'static str = "ImageOrder";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ImageOrder".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ImageOrder".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListImagesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<Image>,
+    /// Empty after the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ListImagesResponse {
+    const NAME: &'static str = "ListImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ListImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ListImagesResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CountImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Absent: all images.
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Also count the images for each value of these attributes: up to 16.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Most values per attribute, most frequent first: 1 to 1000; 0 means 100.
+    #[prost(uint32, tag = "4")]
+    pub max_values: u32,
+    #[prost(enumeration = "Consistency", tag = "5")]
+    #[serde(with = "crate::json::Named::<Consistency>")]
+    pub consistency: i32,
+    #[prost(message, repeated, tag = "6")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
+}
+impl ::prost::Name for CountImagesRequest {
+    const NAME: &'static str = "CountImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CountImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CountImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CountImagesResponse {
+    #[prost(uint64, tag = "1")]
+    pub image_count: u64,
+    /// One for each attribute of the request.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(with = "crate::json::CountsByName")]
+    pub attributes: ::prost::alloc::vec::Vec<AttributeCounts>,
+    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for CountImagesResponse {
+    const NAME: &'static str = "CountImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.CountImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.CountImagesResponse".into()
+    }
+}
+/// Number of images for each value of an attribute. Each string of a list counts separately.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AttributeCounts {
+    #[prost(string, tag = "1")]
+    pub attribute: ::prost::alloc::string::String,
+    /// Most frequent first.
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<ValueCount>,
+    /// There are more values. If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+    #[prost(bool, tag = "3")]
+    pub truncated: bool,
+}
+impl ::prost::Name for AttributeCounts {
+    const NAME: &'static str = "AttributeCounts";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.AttributeCounts".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.AttributeCounts".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueCount {
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: ::core::option::Option<AttributeValue>,
+    #[prost(uint64, tag = "2")]
+    pub image_count: u64,
+}
+impl ::prost::Name for ValueCount {
+    const NAME: &'static str = "ValueCount";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueCount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueCount".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteMatchingImagesRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// Required. Images that change during the call and no longer satisfy the filter are kept.
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<Filter>,
+    /// Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
+    /// "colour != 'red'" holds for all images if the attribute's name is misspelt.
+    #[prost(bool, tag = "3")]
+    pub allow_unknown_attributes: bool,
+    /// See IngestImagesRequest.collection_uid.
+    #[prost(uint64, tag = "4")]
+    pub collection_uid: u64,
+    /// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+    #[prost(string, tag = "5")]
+    pub request_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeleteMatchingImagesRequest {
+    const NAME: &'static str = "DeleteMatchingImagesRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteMatchingImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteMatchingImagesRequest".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeleteMatchingImagesResponse {
+    /// Its done_count is the number of deleted images. Unless it is done, follow it with GetJob.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: ::core::option::Option<Job>,
+    /// Collection.uid of the collection that the call was about.
+    #[prost(uint64, tag = "2")]
+    pub collection_uid: u64,
+    /// See ListImagesResponse.unknown_attributes.
+    #[prost(string, repeated, tag = "3")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DeleteMatchingImagesResponse {
+    const NAME: &'static str = "DeleteMatchingImagesResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.DeleteMatchingImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.DeleteMatchingImagesResponse".into()
+    }
+}
+/// Effect of a put or an update.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PutEffect {
+    Unspecified = 0,
+    /// There was no image with this id.
+    Created = 1,
+    /// The image with this id was replaced, or updated.
+    Replaced = 2,
+    /// The same picture and attributes were already stored.
+    Unchanged = 3,
+}
+impl PutEffect {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PUT_EFFECT_UNSPECIFIED",
+            Self::Created => "PUT_EFFECT_CREATED",
+            Self::Replaced => "PUT_EFFECT_REPLACED",
+            Self::Unchanged => "PUT_EFFECT_UNCHANGED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PUT_EFFECT_UNSPECIFIED" => Some(Self::Unspecified),
+            "PUT_EFFECT_CREATED" => Some(Self::Created),
+            "PUT_EFFECT_REPLACED" => Some(Self::Replaced),
+            "PUT_EFFECT_UNCHANGED" => Some(Self::Unchanged),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod image_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
+    /// search that starts afterwards can find the image.
+    #[derive(Debug, Clone)]
+    pub struct ImageServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ImageServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ImageServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ImageServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ImageServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
+        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
+        /// request, which goes on with them. If none is done, the call fails with that error.
+        pub async fn put_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PutImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/PutImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "PutImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
+        /// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
+        /// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
+        /// connection is too old: send the unanswered images again on a new stream.
+        pub async fn ingest_images(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<
+                Message = super::IngestImagesRequest,
+            >,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::IngestImagesResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/IngestImages",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "IngestImages"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
+        /// so concurrent updates of different attributes all take effect.
+        pub async fn update_attributes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateAttributesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateAttributesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/UpdateAttributes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "UpdateAttributes"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+        pub async fn update_matching_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateMatchingImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateMatchingImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/UpdateMatchingImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "UpdateMatchingImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns one image. NOT_FOUND if it does not exist.
+        pub async fn get_image(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetImageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetImageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/GetImage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "GetImage"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns up to 1000 images. Omits those that do not exist.
+        pub async fn batch_get_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchGetImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchGetImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/BatchGetImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "BatchGetImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes images by id. Ignores ids that do not exist.
+        pub async fn delete_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/DeleteImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
+        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
+        pub async fn list_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/ListImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "ListImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Counts the images that satisfy a filter, in total and for each value of some attributes.
+        pub async fn count_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CountImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CountImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/CountImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "CountImages"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
+        pub async fn delete_matching_images(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteMatchingImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteMatchingImagesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.ImageService/DeleteMatchingImages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteMatchingImages"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod image_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ImageServiceServer.
+    #[async_trait]
+    pub trait ImageService: std::marker::Send + std::marker::Sync + 'static {
+        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
+        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
+        /// request, which goes on with them. If none is done, the call fails with that error.
+        async fn put_images(
+            &self,
+            request: tonic::Request<super::PutImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PutImagesResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the IngestImages method.
+        type IngestImagesStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::IngestImagesResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
+        /// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
+        /// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
+        /// connection is too old: send the unanswered images again on a new stream.
+        async fn ingest_images(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::IngestImagesRequest>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::IngestImagesStream>,
+            tonic::Status,
+        >;
+        /// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
+        /// so concurrent updates of different attributes all take effect.
+        async fn update_attributes(
+            &self,
+            request: tonic::Request<super::UpdateAttributesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateAttributesResponse>,
+            tonic::Status,
+        >;
+        /// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+        async fn update_matching_images(
+            &self,
+            request: tonic::Request<super::UpdateMatchingImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateMatchingImagesResponse>,
+            tonic::Status,
+        >;
+        /// Returns one image. NOT_FOUND if it does not exist.
+        async fn get_image(
+            &self,
+            request: tonic::Request<super::GetImageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetImageResponse>,
+            tonic::Status,
+        >;
+        /// Returns up to 1000 images. Omits those that do not exist.
+        async fn batch_get_images(
+            &self,
+            request: tonic::Request<super::BatchGetImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchGetImagesResponse>,
+            tonic::Status,
+        >;
+        /// Deletes images by id. Ignores ids that do not exist.
+        async fn delete_images(
+            &self,
+            request: tonic::Request<super::DeleteImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteImagesResponse>,
+            tonic::Status,
+        >;
+        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
+        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
+        async fn list_images(
+            &self,
+            request: tonic::Request<super::ListImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListImagesResponse>,
+            tonic::Status,
+        >;
+        /// Counts the images that satisfy a filter, in total and for each value of some attributes.
+        async fn count_images(
+            &self,
+            request: tonic::Request<super::CountImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CountImagesResponse>,
+            tonic::Status,
+        >;
+        /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
+        async fn delete_matching_images(
+            &self,
+            request: tonic::Request<super::DeleteMatchingImagesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteMatchingImagesResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
+    /// search that starts afterwards can find the image.
+    #[derive(Debug)]
+    pub struct ImageServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ImageServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ImageServiceServer<T>
+    where
+        T: ImageService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.v1.ImageService/PutImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::PutImagesRequest>
+                    for PutImagesSvc<T> {
+                        type Response = super::PutImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::put_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/IngestImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct IngestImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::StreamingService<super::IngestImagesRequest>
+                    for IngestImagesSvc<T> {
+                        type Response = super::IngestImagesResponse;
+                        type ResponseStream = T::IngestImagesStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::IngestImagesRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::ingest_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IngestImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/UpdateAttributes" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateAttributesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::UpdateAttributesRequest>
+                    for UpdateAttributesSvc<T> {
+                        type Response = super::UpdateAttributesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateAttributesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::update_attributes(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateAttributesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/UpdateMatchingImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateMatchingImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::UpdateMatchingImagesRequest>
+                    for UpdateMatchingImagesSvc<T> {
+                        type Response = super::UpdateMatchingImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateMatchingImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::update_matching_images(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateMatchingImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/GetImage" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetImageSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::GetImageRequest>
+                    for GetImageSvc<T> {
+                        type Response = super::GetImageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetImageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::get_image(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetImageSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/BatchGetImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchGetImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::BatchGetImagesRequest>
+                    for BatchGetImagesSvc<T> {
+                        type Response = super::BatchGetImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchGetImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::batch_get_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchGetImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/DeleteImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::DeleteImagesRequest>
+                    for DeleteImagesSvc<T> {
+                        type Response = super::DeleteImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::delete_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/ListImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::ListImagesRequest>
+                    for ListImagesSvc<T> {
+                        type Response = super::ListImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::list_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/CountImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct CountImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::CountImagesRequest>
+                    for CountImagesSvc<T> {
+                        type Response = super::CountImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CountImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::count_images(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CountImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.ImageService/DeleteMatchingImages" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteMatchingImagesSvc<T: ImageService>(pub Arc<T>);
+                    impl<
+                        T: ImageService,
+                    > tonic::server::UnaryService<super::DeleteMatchingImagesRequest>
+                    for DeleteMatchingImagesSvc<T> {
+                        type Response = super::DeleteMatchingImagesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteMatchingImagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ImageService>::delete_matching_images(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteMatchingImagesSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ImageServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.v1.ImageService";
+    impl<T> tonic::server::NamedService for ImageServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
@@ -7417,169 +9492,6 @@ pub mod model_service_server {
     pub const SERVICE_NAME: &str = "omma.v1.ModelService";
     impl<T> tonic::server::NamedService for ModelServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// A stored image that shows what another picture shows.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Duplicate {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// How the stored image relates to that picture.
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub relation: ::core::option::Option<Relation>,
-    /// See Hit.score.
-    #[prost(float, tag = "3")]
-    pub score: f32,
-}
-impl ::prost::Name for Duplicate {
-    const NAME: &'static str = "Duplicate";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Duplicate".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Duplicate".into()
-    }
-}
-/// How an image relates to another picture. Places are fractions of a picture's width and height, from its top left corner.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Relation {
-    #[prost(enumeration = "DuplicateKind", tag = "1")]
-    #[serde(with = "crate::json::Named::<DuplicateKind>")]
-    pub kind: i32,
-    /// With PART_OF: the image is the whole, and the other picture is the part.
-    #[prost(bool, tag = "2")]
-    pub is_whole: bool,
-    /// With PART_OF: where the part lies in the whole.
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub r#box: ::core::option::Option<BoundingBox>,
-    /// Six numbers a to f, as in matrix() of CSS: the place (x, y) of the image is (ax + cy + e, bx + dy + f) in the other.
-    #[prost(float, repeated, tag = "4")]
-    pub transform: ::prost::alloc::vec::Vec<f32>,
-    #[prost(enumeration = "Difference", repeated, tag = "5")]
-    #[serde(with = "crate::json::AllNamed::<Difference>")]
-    pub differences: ::prost::alloc::vec::Vec<i32>,
-    /// The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
-    /// sharpness.
-    #[prost(bool, tag = "6")]
-    pub is_edited: bool,
-    /// The same the other way round.
-    #[prost(bool, tag = "7")]
-    pub other_is_edited: bool,
-}
-impl ::prost::Name for Relation {
-    const NAME: &'static str = "Relation";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.Relation".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.Relation".into()
-    }
-}
-/// What two pictures are to each other.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum DuplicateKind {
-    Unspecified = 0,
-    /// The same bytes; without pictures, the same embedding.
-    Identical = 1,
-    /// Recompressed, resized, turned, mirrored, grey, or with a caption.
-    SamePicture = 2,
-    /// One is a crop of the other, or was pasted into it.
-    PartOf = 3,
-    /// No copy: the same scene a moment later or a step aside, or the same layout with other content.
-    AnotherShot = 4,
-    /// No copy: a camera's raw file, and a picture that was made of it. They are never in one group.
-    RawPair = 5,
-}
-impl DuplicateKind {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "DUPLICATE_KIND_UNSPECIFIED",
-            Self::Identical => "DUPLICATE_KIND_IDENTICAL",
-            Self::SamePicture => "DUPLICATE_KIND_SAME_PICTURE",
-            Self::PartOf => "DUPLICATE_KIND_PART_OF",
-            Self::AnotherShot => "DUPLICATE_KIND_ANOTHER_SHOT",
-            Self::RawPair => "DUPLICATE_KIND_RAW_PAIR",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "DUPLICATE_KIND_UNSPECIFIED" => Some(Self::Unspecified),
-            "DUPLICATE_KIND_IDENTICAL" => Some(Self::Identical),
-            "DUPLICATE_KIND_SAME_PICTURE" => Some(Self::SamePicture),
-            "DUPLICATE_KIND_PART_OF" => Some(Self::PartOf),
-            "DUPLICATE_KIND_ANOTHER_SHOT" => Some(Self::AnotherShot),
-            "DUPLICATE_KIND_RAW_PAIR" => Some(Self::RawPair),
-            _ => None,
-        }
-    }
-}
-/// In what two pictures differ once they are aligned.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum Difference {
-    Unspecified = 0,
-    Turned = 1,
-    Mirrored = 2,
-    /// One of them is grey.
-    Grey = 3,
-    Brightness = 4,
-    /// One is blurred, or more compressed.
-    Sharpness = 5,
-    /// One has a caption or a watermark.
-    Overlay = 6,
-    Colours = 7,
-    Content = 8,
-}
-impl Difference {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "DIFFERENCE_UNSPECIFIED",
-            Self::Turned => "DIFFERENCE_TURNED",
-            Self::Mirrored => "DIFFERENCE_MIRRORED",
-            Self::Grey => "DIFFERENCE_GREY",
-            Self::Brightness => "DIFFERENCE_BRIGHTNESS",
-            Self::Sharpness => "DIFFERENCE_SHARPNESS",
-            Self::Overlay => "DIFFERENCE_OVERLAY",
-            Self::Colours => "DIFFERENCE_COLOURS",
-            Self::Content => "DIFFERENCE_CONTENT",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "DIFFERENCE_UNSPECIFIED" => Some(Self::Unspecified),
-            "DIFFERENCE_TURNED" => Some(Self::Turned),
-            "DIFFERENCE_MIRRORED" => Some(Self::Mirrored),
-            "DIFFERENCE_GREY" => Some(Self::Grey),
-            "DIFFERENCE_BRIGHTNESS" => Some(Self::Brightness),
-            "DIFFERENCE_SHARPNESS" => Some(Self::Sharpness),
-            "DIFFERENCE_OVERLAY" => Some(Self::Overlay),
-            "DIFFERENCE_COLOURS" => Some(Self::Colours),
-            "DIFFERENCE_CONTENT" => Some(Self::Content),
-            _ => None,
-        }
     }
 }
 /// Images that are copies or other shots of one of them, the representative. An image is in one group at most.
@@ -8674,1556 +10586,6 @@ pub mod duplicate_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "omma.v1.DuplicateService";
     impl<T> tonic::server::NamedService for DuplicateServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-/// An image to store.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NewImage {
-    /// See Image.id.
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// At most 64 attributes with names of up to 256 bytes, 64 KiB in total. They replace all previous ones. No
-    /// name may begin with "omma.", or be that of a field of the kind NUMBER or KEYWORDS.
-    #[prost(btree_map = "string, message", tag = "4")]
-    pub attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// Encodes the picture even if the same one is stored under this id: its embedding and thumbnail may be of an older
-    /// version of Omma. Without effect on an embedding.
-    #[prost(bool, tag = "5")]
-    pub reencode: bool,
-    /// Stores the image only if the stored one has this Image.etag, so that no change of another client is undone. Otherwise
-    /// its error is IMAGE_CHANGED: read the image again. Empty: no condition.
-    #[prost(string, tag = "6")]
-    pub if_match: ::prost::alloc::string::String,
-    /// Like if_match, but there must be no image with this id. An image that has expired counts as absent.
-    #[prost(bool, tag = "7")]
-    pub if_absent: bool,
-    /// Embeddings that were computed elsewhere, by the names of their fields. They may stand alone. Beside a picture, they
-    /// can only be for supplied fields. An image that gets its first picture, or the same one again, keeps those
-    /// that the put leaves out.
-    #[prost(btree_map = "string, message", tag = "8")]
-    pub embeddings: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        Embedding,
-    >,
-    /// Changes only these parts of the stored image: "attributes", and supplied fields by their names. A part that this message
-    /// lacks is removed. There must be no picture. IMAGE_NOT_FOUND if there is no such image.
-    #[prost(string, repeated, tag = "9")]
-    pub update_mask: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the sender knows of the picture's file, such as its folder or the content of a sidecar: see
-    /// Image.file_attributes for the names. These win over what the server reads. They need a picture, and stay while it does.
-    #[prost(btree_map = "string, message", tag = "10")]
-    pub file_attributes: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        AttributeValue,
-    >,
-    /// Asks whether the picture is here already: see PutResult.duplicates. It is stored either way. Needs the right to read.
-    #[prost(bool, tag = "11")]
-    pub find_duplicates: bool,
-    /// Up to 16 things in the picture, such as a detector finds. They are its regions, in place of a grid, and stay while the
-    /// picture does. The collection must have regions: see Field.source.
-    #[prost(message, repeated, tag = "12")]
-    pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
-    /// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
-    /// new image gets the old one's supplied embeddings, and what is known and decided about its duplicates.
-    #[prost(bytes = "vec", tag = "13")]
-    pub carry_over: ::prost::alloc::vec::Vec<u8>,
-    #[prost(oneof = "new_image::Content", tags = "2, 3")]
-    pub content: ::core::option::Option<new_image::Content>,
-}
-/// Nested message and enum types in `NewImage`.
-pub mod new_image {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Content {
-        /// An encoded picture: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC, AVIF, JPEG XL, DICOM, or a camera's raw file, whose
-        /// preview is used. Of an animation, the first frame that shows something is used; of several pages, the first.
-        #[prost(bytes, tag = "2")]
-        Picture(::prost::bytes::Bytes),
-        /// An embedding that was computed elsewhere, for Collection.embedding_field.
-        #[prost(message, tag = "3")]
-        Embedding(super::Embedding),
-    }
-}
-impl ::prost::Name for NewImage {
-    const NAME: &'static str = "NewImage";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.NewImage".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.NewImage".into()
-    }
-}
-/// The result for one image.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutResult {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(enumeration = "PutEffect", tag = "2")]
-    #[serde(with = "crate::json::Named::<PutEffect>")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub effect: i32,
-    /// Absent or code 0 if the image is stored.
-    #[prost(message, optional, tag = "3")]
-    #[serde(with = "crate::json::Failure")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: ::core::option::Option<::tonic_types::Status>,
-    /// With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other.
-    #[prost(message, repeated, tag = "4")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-}
-impl ::prost::Name for PutResult {
-    const NAME: &'static str = "PutResult";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PutResult".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PutResult".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 256 images with different ids.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(skip)]
-    pub images: ::prost::alloc::vec::Vec<NewImage>,
-    /// Up to 64 visible ASCII characters that are unique to this request, such as a UUID. If it is empty, a retry is a new request.
-    /// A retry with the same request id and the same credentials has no second effect and gets the answer of the
-    /// first call, even if the alias has been switched since. Images that the first call did not store go to the collection
-    /// that has the alias then. A retry is refused if the collection or the alias was deleted, or if the alias now leads to
-    /// another vector space. Another request with the same id is refused by the shard groups that got the first one. The
-    /// cluster remembers a request for at least ten minutes (the shard nodes' `--retry-window`), whatever the load. A later
-    /// retry counts as a new request.
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for PutImagesRequest {
-    const NAME: &'static str = "PutImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PutImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PutImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PutImagesResponse {
-    /// In the order of the request.
-    #[prost(message, repeated, tag = "1")]
-    pub results: ::prost::alloc::vec::Vec<PutResult>,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session_token: ::core::option::Option<SessionToken>,
-}
-impl ::prost::Name for PutImagesResponse {
-    const NAME: &'static str = "PutImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.PutImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.PutImagesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct IngestImagesRequest {
-    /// Required in the first message; later ones may leave it out. If it is an alias, the stream keeps the collection that
-    /// had the alias at the beginning.
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Chosen by the caller. The answer has the same number.
-    #[prost(uint64, tag = "2")]
-    pub sequence: u64,
-    #[prost(message, optional, tag = "3")]
-    #[serde(skip)]
-    pub image: ::core::option::Option<NewImage>,
-    /// See PutImagesRequest.request_id. Covers this image only. A stream through an alias that begins with the same request
-    /// id as an earlier one writes to that one's collection.
-    #[prost(string, tag = "4")]
-    pub request_id: ::prost::alloc::string::String,
-    /// Keeps an operation of several calls in one collection: set it to the collection_uid of the first answer. The call is
-    /// then about that collection, whichever one has the name or alias by now; NOT_FOUND if it was deleted. 0: by name.
-    #[prost(uint64, tag = "5")]
-    pub collection_uid: u64,
-}
-impl ::prost::Name for IngestImagesRequest {
-    const NAME: &'static str = "IngestImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.IngestImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.IngestImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct IngestImagesResponse {
-    /// Number of the request that this answers.
-    #[prost(uint64, tag = "1")]
-    pub sequence: u64,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub result: ::core::option::Option<PutResult>,
-    #[prost(message, optional, tag = "3")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session_token: ::core::option::Option<SessionToken>,
-    /// Collection.uid of the collection that was written to; 0 if the write did not get that far.
-    #[prost(uint64, tag = "4")]
-    pub collection_uid: u64,
-}
-impl ::prost::Name for IngestImagesResponse {
-    const NAME: &'static str = "IngestImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.IngestImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.IngestImagesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetImageRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(bool, tag = "3")]
-    pub include_embeddings: bool,
-    #[prost(enumeration = "Consistency", tag = "4")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "5")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    #[prost(bool, tag = "6")]
-    pub include_thumbnail: bool,
-}
-impl ::prost::Name for GetImageRequest {
-    const NAME: &'static str = "GetImageRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetImageRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetImageRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetImageResponse {
-    #[prost(message, optional, tag = "1")]
-    #[serde(flatten)]
-    #[schemars(required)]
-    pub image: ::core::option::Option<Image>,
-}
-impl ::prost::Name for GetImageResponse {
-    const NAME: &'static str = "GetImageResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.GetImageResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.GetImageResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchGetImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 1000.
-    #[prost(string, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(bool, tag = "3")]
-    pub include_embeddings: bool,
-    #[prost(enumeration = "Consistency", tag = "4")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "5")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-    #[prost(bool, tag = "6")]
-    pub include_thumbnail: bool,
-    #[prost(bool, tag = "7")]
-    pub include_carry_over: bool,
-}
-impl ::prost::Name for BatchGetImagesRequest {
-    const NAME: &'static str = "BatchGetImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchGetImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchGetImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchGetImagesResponse {
-    /// In the order of the request, without those that do not exist.
-    #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<Image>,
-}
-impl ::prost::Name for BatchGetImagesResponse {
-    const NAME: &'static str = "BatchGetImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.BatchGetImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.BatchGetImagesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeleteImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// 1 to 1000.
-    #[prost(string, repeated, tag = "2")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// See PutImagesRequest.request_id.
-    #[prost(string, tag = "3")]
-    pub request_id: ::prost::alloc::string::String,
-    /// See IngestImagesRequest.collection_uid.
-    #[prost(uint64, tag = "4")]
-    pub collection_uid: u64,
-    /// For some of the ids, the Image.etag that the image must still have. Otherwise it stays, and is not counted.
-    #[prost(btree_map = "string, string", tag = "5")]
-    #[serde(deserialize_with = "crate::json::map")]
-    pub if_match: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-impl ::prost::Name for DeleteImagesRequest {
-    const NAME: &'static str = "DeleteImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DeleteImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DeleteImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteImagesResponse {
-    /// Number of images that were deleted.
-    #[prost(uint32, tag = "1")]
-    pub deleted_count: u32,
-    #[prost(message, optional, tag = "2")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session_token: ::core::option::Option<SessionToken>,
-    /// Collection.uid of the collection that the call was about.
-    #[prost(uint64, tag = "3")]
-    pub collection_uid: u64,
-}
-impl ::prost::Name for DeleteImagesResponse {
-    const NAME: &'static str = "DeleteImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DeleteImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DeleteImagesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Absent: all images.
-    #[prost(message, optional, tag = "2")]
-    pub filter: ::core::option::Option<Filter>,
-    /// Only images whose id begins with this.
-    #[prost(string, tag = "3")]
-    pub id_prefix: ::prost::alloc::string::String,
-    /// Absent: ordered by id, byte by byte.
-    #[prost(message, optional, tag = "4")]
-    #[serde(skip)]
-    pub order: ::core::option::Option<ImageOrder>,
-    /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
-    #[prost(int32, tag = "5")]
-    pub page_size: i32,
-    /// next_page_token of the previous page. All other fields must be the same. If the collection's name is an alias, all
-    /// pages are of the collection that had it for the first one.
-    #[prost(string, tag = "6")]
-    pub page_token: ::prost::alloc::string::String,
-    #[prost(bool, tag = "7")]
-    pub include_embeddings: bool,
-    #[prost(bool, tag = "8")]
-    pub include_thumbnail: bool,
-    #[prost(enumeration = "Consistency", tag = "9")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "10")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-}
-impl ::prost::Name for ListImagesRequest {
-    const NAME: &'static str = "ListImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListImagesRequest".into()
-    }
-}
-/// Orders by a number or a time. Images with equal values are ordered by id, ascending. Images without the attribute are not
-/// listed.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImageOrder {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub descending: bool,
-    /// Order by Image.create_time instead of an attribute.
-    #[prost(bool, tag = "3")]
-    pub by_create_time: bool,
-}
-impl ::prost::Name for ImageOrder {
-    const NAME: &'static str = "ImageOrder";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ImageOrder".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ImageOrder".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListImagesResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<Image>,
-    /// Empty after the last page.
-    #[prost(string, tag = "2")]
-    pub next_page_token: ::prost::alloc::string::String,
-    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for ListImagesResponse {
-    const NAME: &'static str = "ListImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ListImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ListImagesResponse".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CountImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Absent: all images.
-    #[prost(message, optional, tag = "2")]
-    pub filter: ::core::option::Option<Filter>,
-    /// Also count the images for each value of these attributes: up to 16.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Most values per attribute, most frequent first: 1 to 1000; 0 means 100.
-    #[prost(uint32, tag = "4")]
-    pub max_values: u32,
-    #[prost(enumeration = "Consistency", tag = "5")]
-    #[serde(with = "crate::json::Named::<Consistency>")]
-    pub consistency: i32,
-    #[prost(message, repeated, tag = "6")]
-    #[serde(deserialize_with = "crate::json::list")]
-    pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
-}
-impl ::prost::Name for CountImagesRequest {
-    const NAME: &'static str = "CountImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CountImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CountImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CountImagesResponse {
-    #[prost(uint64, tag = "1")]
-    pub image_count: u64,
-    /// One for each attribute of the request.
-    #[prost(message, repeated, tag = "2")]
-    #[serde(with = "crate::json::CountsByName")]
-    pub attributes: ::prost::alloc::vec::Vec<AttributeCounts>,
-    /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for CountImagesResponse {
-    const NAME: &'static str = "CountImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.CountImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.CountImagesResponse".into()
-    }
-}
-/// Number of images for each value of an attribute. Each string of a list counts separately.
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AttributeCounts {
-    #[prost(string, tag = "1")]
-    pub attribute: ::prost::alloc::string::String,
-    /// Most frequent first.
-    #[prost(message, repeated, tag = "2")]
-    pub values: ::prost::alloc::vec::Vec<ValueCount>,
-    /// There are more values. If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
-    #[prost(bool, tag = "3")]
-    pub truncated: bool,
-}
-impl ::prost::Name for AttributeCounts {
-    const NAME: &'static str = "AttributeCounts";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.AttributeCounts".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.AttributeCounts".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ValueCount {
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: ::core::option::Option<AttributeValue>,
-    #[prost(uint64, tag = "2")]
-    pub image_count: u64,
-}
-impl ::prost::Name for ValueCount {
-    const NAME: &'static str = "ValueCount";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.ValueCount".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.ValueCount".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeleteMatchingImagesRequest {
-    #[prost(string, tag = "1")]
-    pub collection: ::prost::alloc::string::String,
-    /// Required. Images that change during the call and no longer satisfy the filter are kept.
-    #[prost(message, optional, tag = "2")]
-    pub filter: ::core::option::Option<Filter>,
-    /// Also delete if the filter negates a condition on an attribute that no image has. Otherwise this is an error:
-    /// "colour != 'red'" holds for all images if the attribute's name is misspelt.
-    #[prost(bool, tag = "3")]
-    pub allow_unknown_attributes: bool,
-    /// See IngestImagesRequest.collection_uid.
-    #[prost(uint64, tag = "4")]
-    pub collection_uid: u64,
-    /// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
-    #[prost(string, tag = "5")]
-    pub request_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for DeleteMatchingImagesRequest {
-    const NAME: &'static str = "DeleteMatchingImagesRequest";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DeleteMatchingImagesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DeleteMatchingImagesRequest".into()
-    }
-}
-#[derive(schemars::JsonSchema)]
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeleteMatchingImagesResponse {
-    /// Its done_count is the number of deleted images. Unless it is done, follow it with GetJob.
-    #[prost(message, optional, tag = "1")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub job: ::core::option::Option<Job>,
-    /// Collection.uid of the collection that the call was about.
-    #[prost(uint64, tag = "2")]
-    pub collection_uid: u64,
-    /// See ListImagesResponse.unknown_attributes.
-    #[prost(string, repeated, tag = "3")]
-    #[serde(default, skip_serializing_if = "crate::json::is_default")]
-    pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for DeleteMatchingImagesResponse {
-    const NAME: &'static str = "DeleteMatchingImagesResponse";
-    const PACKAGE: &'static str = "omma.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "omma.v1.DeleteMatchingImagesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/omma.v1.DeleteMatchingImagesResponse".into()
-    }
-}
-/// Effect of a put.
-#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum PutEffect {
-    Unspecified = 0,
-    /// There was no image with this id.
-    Created = 1,
-    /// The image with this id was replaced.
-    Replaced = 2,
-    /// The same picture and attributes were already stored.
-    Unchanged = 3,
-}
-impl PutEffect {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "PUT_EFFECT_UNSPECIFIED",
-            Self::Created => "PUT_EFFECT_CREATED",
-            Self::Replaced => "PUT_EFFECT_REPLACED",
-            Self::Unchanged => "PUT_EFFECT_UNCHANGED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "PUT_EFFECT_UNSPECIFIED" => Some(Self::Unspecified),
-            "PUT_EFFECT_CREATED" => Some(Self::Created),
-            "PUT_EFFECT_REPLACED" => Some(Self::Replaced),
-            "PUT_EFFECT_UNCHANGED" => Some(Self::Unchanged),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod image_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
-    /// search that starts afterwards can find the image.
-    #[derive(Debug, Clone)]
-    pub struct ImageServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl ImageServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ImageServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ImageServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ImageServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
-        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
-        /// request, which goes on with them. If none is done, the call fails with that error.
-        pub async fn put_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PutImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PutImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/PutImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "PutImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
-        /// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
-        /// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
-        /// connection is too old: send the unanswered images again on a new stream.
-        pub async fn ingest_images(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<
-                Message = super::IngestImagesRequest,
-            >,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::IngestImagesResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/IngestImages",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "IngestImages"));
-            self.inner.streaming(req, path, codec).await
-        }
-        /// Returns one image. NOT_FOUND if it does not exist.
-        pub async fn get_image(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetImageResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/GetImage",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "GetImage"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns up to 1000 images. Omits those that do not exist.
-        pub async fn batch_get_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BatchGetImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchGetImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/BatchGetImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "BatchGetImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Deletes images by id. Ignores ids that do not exist.
-        pub async fn delete_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/DeleteImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
-        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
-        pub async fn list_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/ListImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "ListImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Counts the images that satisfy a filter, in total and for each value of some attributes.
-        pub async fn count_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CountImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CountImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/CountImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "CountImages"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
-        pub async fn delete_matching_images(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteMatchingImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteMatchingImagesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::CheckedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/omma.v1.ImageService/DeleteMatchingImages",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("omma.v1.ImageService", "DeleteMatchingImages"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod image_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ImageServiceServer.
-    #[async_trait]
-    pub trait ImageService: std::marker::Send + std::marker::Sync + 'static {
-        /// Stores a few images and answers once for all of them. Each image has its own outcome. Shortly before the deadline (30 s if
-        /// the call has none), the pictures that are done are stored, and the others get OVERLOADED: send those again, or repeat the
-        /// request, which goes on with them. If none is done, the call fails with that error.
-        async fn put_images(
-            &self,
-            request: tonic::Request<super::PutImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PutImagesResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the IngestImages method.
-        type IngestImagesStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::IngestImagesResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Stores a stream of images. Each is answered when it is durable, in any order. Images with the same id are written
-        /// in the order in which they were sent. A bad image gets an error and does not end the stream. The server stops
-        /// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
-        /// connection is too old: send the unanswered images again on a new stream.
-        async fn ingest_images(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::IngestImagesRequest>>,
-        ) -> std::result::Result<
-            tonic::Response<Self::IngestImagesStream>,
-            tonic::Status,
-        >;
-        /// Returns one image. NOT_FOUND if it does not exist.
-        async fn get_image(
-            &self,
-            request: tonic::Request<super::GetImageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetImageResponse>,
-            tonic::Status,
-        >;
-        /// Returns up to 1000 images. Omits those that do not exist.
-        async fn batch_get_images(
-            &self,
-            request: tonic::Request<super::BatchGetImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::BatchGetImagesResponse>,
-            tonic::Status,
-        >;
-        /// Deletes images by id. Ignores ids that do not exist.
-        async fn delete_images(
-            &self,
-            request: tonic::Request<super::DeleteImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteImagesResponse>,
-            tonic::Status,
-        >;
-        /// Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages
-        /// contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value.
-        async fn list_images(
-            &self,
-            request: tonic::Request<super::ListImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListImagesResponse>,
-            tonic::Status,
-        >;
-        /// Counts the images that satisfy a filter, in total and for each value of some attributes.
-        async fn count_images(
-            &self,
-            request: tonic::Request<super::CountImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CountImagesResponse>,
-            tonic::Status,
-        >;
-        /// Starts a job that deletes the images that satisfy a filter, and waits up to two seconds for it to end.
-        async fn delete_matching_images(
-            &self,
-            request: tonic::Request<super::DeleteMatchingImagesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteMatchingImagesResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Writes and reads images. A write is acknowledged when a majority of its shard group's replicas has it on disk. Every
-    /// search that starts afterwards can find the image.
-    #[derive(Debug)]
-    pub struct ImageServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ImageServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ImageServiceServer<T>
-    where
-        T: ImageService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/omma.v1.ImageService/PutImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct PutImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::PutImagesRequest>
-                    for PutImagesSvc<T> {
-                        type Response = super::PutImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PutImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::put_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PutImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/IngestImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct IngestImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::StreamingService<super::IngestImagesRequest>
-                    for IngestImagesSvc<T> {
-                        type Response = super::IngestImagesResponse;
-                        type ResponseStream = T::IngestImagesStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::IngestImagesRequest>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::ingest_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = IngestImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/GetImage" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetImageSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::GetImageRequest>
-                    for GetImageSvc<T> {
-                        type Response = super::GetImageResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetImageRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::get_image(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetImageSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/BatchGetImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct BatchGetImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::BatchGetImagesRequest>
-                    for BatchGetImagesSvc<T> {
-                        type Response = super::BatchGetImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BatchGetImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::batch_get_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BatchGetImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/DeleteImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::DeleteImagesRequest>
-                    for DeleteImagesSvc<T> {
-                        type Response = super::DeleteImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::delete_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/ListImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::ListImagesRequest>
-                    for ListImagesSvc<T> {
-                        type Response = super::ListImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::list_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/CountImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct CountImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::CountImagesRequest>
-                    for CountImagesSvc<T> {
-                        type Response = super::CountImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CountImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::count_images(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CountImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/omma.v1.ImageService/DeleteMatchingImages" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteMatchingImagesSvc<T: ImageService>(pub Arc<T>);
-                    impl<
-                        T: ImageService,
-                    > tonic::server::UnaryService<super::DeleteMatchingImagesRequest>
-                    for DeleteMatchingImagesSvc<T> {
-                        type Response = super::DeleteMatchingImagesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteMatchingImagesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ImageService>::delete_matching_images(&inner, request)
-                                    .await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteMatchingImagesSvc(inner);
-                        let codec = crate::codec::CheckedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for ImageServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "omma.v1.ImageService";
-    impl<T> tonic::server::NamedService for ImageServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -12,10 +12,12 @@ mod list;
 mod metadata;
 mod models;
 mod placement;
+mod put_result;
 mod read;
 mod recall;
 mod search;
 mod shard_api;
+mod update;
 mod write;
 
 use std::sync::Arc;

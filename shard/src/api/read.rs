@@ -54,14 +54,7 @@ impl ShardApi {
                 return Err(StateError::SlotsMoved.into());
             }
         }
-        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
-        let permit = deadline.run("waiting for other reads", self.node.reads.acquire(client)).instrument(span).await?;
-        let Some(permit) = permit else {
-            REFUSED.with(&["reads"]).inc();
-            let (_, most) = self.node.reads.waiting();
-            let text = format!("this client has its share of the {most} reads that may wait: send fewer at once");
-            return Err(ApiError::new(Reason::Overloaded, text).with_limit("waiting reads", most));
-        };
+        let permit = self.node.admit_read(client, deadline).await?;
         Ok(GroupRead { node: self.node.clone(), state, header, deadline, applied_index, _permit: permit })
     }
 }

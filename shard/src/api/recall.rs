@@ -1,15 +1,16 @@
-//! Answers a repeated put from its stored outcome: no picture is encoded again, and no limit refuses what is stored already.
+//! Answers a repeated put or update from its stored outcome: no picture is encoded again, and no limit refuses what is stored already.
 
 use omma_common::deadline::Deadline;
-use omma_common::error::{ApiError, Reason};
 use omma_common::schema::image::outline;
 use omma_proto::internal::v1::{
     GroupRequestHeader, PutImagesRequest, PutImagesResponse, PutRecord, RecallPutRequest, RecallPutResponse,
 };
-use omma_proto::v1::{DuplicatesOfImage, PutResult};
+use omma_proto::v1::PutResult;
 use tonic::Code;
 
+use super::put_result::result;
 use super::shard_api::{ApiResult, ShardApi};
+use super::update;
 use crate::group::Barrier;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
@@ -22,17 +23,23 @@ impl ShardApi {
         mut request: PutImagesRequest,
         deadline: Deadline,
     ) -> ApiResult<PutImagesResponse> {
-        let (count, RecallPutResponse { results: mut known, applied_index }) =
-            (request.images.len(), self.known(&request).await?);
+        let mut updates = update::records(&mut request);
+        let count = request.images.len() + updates.len();
+        let RecallPutResponse { results: mut known, applied_index } = self.known(&request, &updates).await?;
         let mut rest = PutImagesResponse::default();
         if !known.is_empty() {
             let all = (0..).zip(request.images.into_iter().zip(request.intents));
             (request.images, request.intents) =
                 all.filter(|(at, _)| !known.contains_key(at)).map(|(_, new)| new).unzip();
+            updates = (0..).zip(updates).filter(|(at, _)| !known.contains_key(at)).map(|(_, new)| new).collect();
         }
-        if !request.images.is_empty() {
-            let left = request.images.len();
-            match self.put(request, deadline).await {
+        if let left @ 1.. = count - known.len() {
+            let answer = if updates.is_empty() {
+                self.put(request, deadline).await
+            } else {
+                self.update(request, updates, deadline).await
+            };
+            match answer {
                 // As the error of the whole call, it would say that nothing is stored.
                 Err(error) if error.reason.code() == Code::ResourceExhausted && !known.is_empty() => {
                     rest.results = vec![PutResult { error: Some(error.to_rpc_status()), ..PutResult::default() }; left];
@@ -45,14 +52,14 @@ impl ShardApi {
         Ok(PutImagesResponse { results, applied_index: applied_index.max(rest.applied_index) })
     }
 
-    async fn known(&self, request: &PutImagesRequest) -> ApiResult<RecallPutResponse> {
+    async fn known(&self, request: &PutImagesRequest, updates: &[PutRecord]) -> ApiResult<RecallPutResponse> {
         if request.intents.len() != request.images.len() {
             return Ok(RecallPutResponse::default());
         }
         let (shard, header) = self.local_replica(request.header.clone())?;
         shard.replica.check_leader()?;
-        let records =
-            Vec::from_iter(request.images.iter().zip(&request.intents).map(|(image, intent)| outline(image, intent)));
+        let images = request.images.iter().zip(&request.intents).map(|(image, intent)| outline(image, intent));
+        let records = Vec::from_iter(images.chain(updates.iter().map(update::outline)));
         let request_id = request.request_id.clone();
         Ok(self.node.compute(request.client, move || recall(&shard.state, &header, &request_id, &records)).await?)
     }
@@ -77,24 +84,7 @@ fn recall(
         return Err(StateError::SlotsMoved);
     }
     let known = (0..).zip(records).zip(first.effects);
-    let results = known.filter_map(|((at, record), effect)| Some((at, result(record, effect?, &first.duplicates))));
+    let results =
+        known.filter_map(|((at, record), effect)| Some((at, result(header, record, effect?, &first.outcome))));
     Ok(RecallPutResponse { results: results.collect(), applied_index: first.index })
-}
-
-/// What the caller is told of a record with this `effect`. `duplicates` are those of the whole outcome.
-pub(super) fn result(record: &PutRecord, effect: i32, duplicates: &[DuplicatesOfImage]) -> PutResult {
-    let (id, error) = (record.id.clone(), (effect == 0).then(|| unexpected_image(record).to_rpc_status()));
-    let own = duplicates.iter().find(|of| of.id == id && error.is_none());
-    PutResult { id, effect, error, duplicates: own.map(|of| of.duplicates.clone()).unwrap_or_default() }
-}
-
-/// Why a record had no effect.
-fn unexpected_image(record: &PutRecord) -> ApiError {
-    match record.expected_etag {
-        None => ApiError::new(Reason::ImageNotFound, format!("there is no image {:?} to update", record.id)),
-        Some(_) => ApiError::new(
-            Reason::ImageChanged,
-            "another client has stored, changed or deleted the image: read it again",
-        ),
-    }
 }

@@ -2,27 +2,25 @@
 //! the pictures, so that all replicas store the same values.
 
 use omma_common::deadline::Deadline;
-use omma_common::error::{ApiError, Reason};
+use omma_common::error::ApiError;
 use omma_encoder::Flow;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
     DeleteImagesRequest, DeleteImagesResponse, DeleteRecords, DropCollectionRequest, DropCollectionResponse,
-    DropRecords, GroupRequestHeader, ImageOutcome, ImageRefusal, PutImagesRequest, PutImagesResponse, PutRecord,
-    PutRecords,
+    DropRecords, ImageOutcome, ImageRefusal, PutImagesRequest, PutImagesResponse, PutRecord, PutRecords,
 };
-use omma_proto::v1::PutResult;
 use omma_proto::v1::new_image::Content;
 
 use super::batch::Batch;
 use super::shard_api::{ApiResult, ShardApi};
-use super::{group_commit, recall};
+use super::{group_commit, put_result};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
 use crate::images::command::RECORDS_PER_COMMAND;
 use crate::images::schema_of;
 use crate::node::propose::{command_for, put_of, refusal};
-use crate::node::{LocalReplica, blocking};
+use crate::node::put::Put;
 
 impl ShardApi {
     pub(super) async fn put(&self, request: PutImagesRequest, deadline: Deadline) -> ApiResult<PutImagesResponse> {
@@ -60,58 +58,21 @@ impl ShardApi {
         }));
         let (outcome, applied_index) = match records.is_empty() {
             true => (ImageOutcome::default(), shard.replica.status().applied),
-            false => self.propose_put(&shard, &header, &request.request_id, records, is_partial, deadline).await?,
+            false => {
+                let command = PutRecords { is_partial, ..put_of(&header, records) };
+                let put = Put { header: &header, request_id: &request.request_id, command, condition: None };
+                self.node.propose_put(&shard, put, deadline).await?
+            }
         };
-        let mut effects = outcome.effects.into_iter();
+        let mut effects = outcome.effects.iter().copied();
         let with_effect = prepared
             .into_iter()
-            .map(|record| ApiResult::Ok((record?, effects.next().ok_or_else(|| self.too_many_events())?)));
+            .map(|record| ApiResult::Ok((record?, effects.next().ok_or_else(|| self.node.too_many_events())?)));
         let results = ids.into_iter().zip(with_effect).map(|(id, prepared)| match prepared {
-            Ok((record, effect)) => recall::result(&record, effect, &outcome.duplicates),
-            Err(error) => PutResult { id, effect: 0, error: Some(error.to_rpc_status()), duplicates: Vec::new() },
+            Ok((record, effect)) => put_result::result(&header, &record, effect, &outcome),
+            Err(error) => put_result::failure(id, &error),
         });
         Ok(PutImagesResponse { results: results.collect(), applied_index })
-    }
-
-    fn too_many_events(&self) -> ApiError {
-        let most = self.node.config.flags.tenants.max_put_events;
-        let text =
-            format!("one put may cause {most} events in a shard group (--max-put-events): send this image again");
-        ApiError::new(Reason::Overloaded, text).with_limit("max-put-events", most)
-    }
-
-    /// Proposes the first `records`, as far as their events fit, with their matches. Returns their outcome and the log index.
-    async fn propose_put(
-        &self,
-        shard: &LocalReplica,
-        header: &GroupRequestHeader,
-        request_id: &str,
-        mut records: Vec<PutRecord>,
-        is_partial: bool,
-        deadline: Deadline,
-    ) -> ApiResult<(ImageOutcome, u64)> {
-        loop {
-            let announced =
-                shard.state.collection(header.collection_uid).map_or(0, |stored| stored.last_subscription_id);
-            let watchlist = self.node.watchlist(header.collection_uid, announced, deadline).await?;
-            let mut put =
-                PutRecords { last_subscription_id: Some(watchlist.last_id), is_partial, ..put_of(header, records) };
-            if watchlist.is_empty() {
-                return shard.propose_command(command_for(header, request_id, Command::Put(put)), deadline).await;
-            }
-            records = put.records.clone();
-            // It costs as much as a search for each image.
-            let client = self.node.accounts.client_of(header.collection_uid);
-            let read = self.begin_read(Some(header.clone()), None, client, deadline).await?;
-            let most = self.node.config.flags.tenants.max_put_events as usize;
-            let put =
-                blocking(move || watchlist.compare(&read.state, &read.header, &mut put, most).map(|()| put)).await?;
-            if let Some(applied) =
-                shard.try_propose(command_for(header, request_id, Command::Put(put)), deadline).await?
-            {
-                return Ok(applied);
-            }
-        }
     }
 
     pub(super) async fn delete(

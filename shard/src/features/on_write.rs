@@ -7,7 +7,7 @@ use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::retry::Backoff;
-use omma_common::schema::built_in::{ATTRIBUTES, ATTRIBUTES_MASK, THUMBNAIL};
+use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::image::is_carried_over;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
@@ -75,6 +75,7 @@ impl<'a> RecordBuilder<'a> {
             id: image.id,
             mode: mode.into(),
             values: draft.values,
+            keeps_picture: content_digest.is_empty() && mode != PutMode::Update && !image.drop_picture,
             content_digest,
             expected_etag,
             ..Default::default()
@@ -95,10 +96,10 @@ impl<'a> RecordBuilder<'a> {
         let invalid = |problem: String| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", problem);
         let (schema, dropped) = (Schema::from(self.header), || invalid("is for a field that was dropped".to_owned()));
         let mut values = Values::new();
-        for name in image.update_mask.iter().filter(|name| *name != ATTRIBUTES_MASK) {
+        for name in &image.update_mask {
             values.insert(schema.named(name).ok_or_else(dropped)?.id, Bytes::new());
         }
-        if image.update_mask.is_empty() || image.update_mask.iter().any(|name| name == ATTRIBUTES_MASK) {
+        if image.update_mask.is_empty() {
             values.insert(ATTRIBUTES, values::of_attributes(std::mem::take(&mut image.attributes), Bytes::new()));
         }
         let mut sent = Vec::from_iter(

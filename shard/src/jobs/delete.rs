@@ -45,7 +45,7 @@ impl Step<'_> {
     }
 
     /// `filter` as it is meant now. An image that is only marked as hidden may be the last one with its picture.
-    async fn resolved(&self, filter: &Filter) -> Result<Filter, ApiError> {
+    pub(super) async fn resolved(&self, filter: &Filter) -> Result<Filter, ApiError> {
         if !asks_for_hidden(filter) {
             return Ok(filter.clone());
         }

@@ -12,6 +12,7 @@ mod progress;
 mod report;
 mod stall;
 mod turns;
+mod update;
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -27,8 +28,9 @@ use omma_common::schema::stored;
 use omma_common::slot::SlotSet;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::job_entry::Work;
-use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, SetFields};
+use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader, JobEntry, JobPart, MatchingUpdate, SetFields};
 use omma_proto::v1::{JobState, PutEffect};
+use prost::Message;
 use tonic::Code;
 
 use self::duplicates::Grouping;
@@ -191,12 +193,16 @@ fn pause(job: &JobEntry, part: &JobPart, has_advanced: bool, took: Duration) -> 
 
 impl Step<'_> {
     async fn take(&mut self, job: &JobEntry) -> Result<(), Setback> {
+        let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
         match &job.work {
             Some(Work::DeleteMatching(filter)) => {
                 // This node's metadata may not show yet that the job is cancelled.
                 report::confirm(self.node, job.id).await?;
-                let unreadable = || ApiError::new(Reason::Internal, "the filter of the job is unreadable");
                 Ok(self.delete(&filter::decode(filter).ok_or_else(unreadable)?).await?)
+            }
+            Some(Work::UpdateMatching(update)) => {
+                report::confirm(self.node, job.id).await?;
+                Ok(self.update(MatchingUpdate::decode(update.clone()).map_err(|_| unreadable())?).await?)
             }
             Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
             Some(Work::FindDuplicates(_)) if job.work == GROUPING => self.form_groups(job.id).await,

@@ -14,7 +14,7 @@ use crate::metadata::jobs::GROUPING;
 pub(super) struct Turns {
     /// Two for a tenant: the second one keeps the encoders busy while the first one reads.
     backfills: FairSemaphore,
-    deletions: FairSemaphore,
+    filter_jobs: FairSemaphore,
     /// One for a tenant: its searches have the priority of requests.
     matches: FairSemaphore,
     groupings: FairSemaphore,
@@ -25,9 +25,9 @@ pub(super) struct Turns {
 impl Turns {
     pub(super) fn new() -> Self {
         // The limit of jobs bounds the queues.
-        let [backfills, deletions, matches, groupings] =
+        let [backfills, filter_jobs, matches, groupings] =
             [4, 8, 2, 2].map(|turns| FairSemaphore::new(turns, usize::MAX));
-        Self { backfills, deletions, matches, groupings, grouping_tenants: Mutex::default() }
+        Self { backfills, filter_jobs, matches, groupings, grouping_tenants: Mutex::default() }
     }
 
     /// Waits until a job of `tenant` may take a step.
@@ -36,7 +36,7 @@ impl Turns {
             Some(Work::Backfill(_)) => &self.backfills,
             Some(Work::FindDuplicates(_)) if job.work == GROUPING => &self.groupings,
             Some(Work::FindDuplicates(_)) => &self.matches,
-            Some(Work::DeleteMatching(_)) | None => &self.deletions,
+            Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.filter_jobs,
         };
         turns.acquire(tenant).await
     }

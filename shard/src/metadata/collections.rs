@@ -56,7 +56,7 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Ap
     let collection = live_collection(&mut changed, &wanted.name)?.clone();
     for entry in restore.subscriptions {
         let field = entry.subscription.as_ref().and_then(|own| Schema::from(&collection).named(&own.field));
-        let field_id = field.ok_or(MetadataRefusal::FieldNotFound)?.id;
+        let field_id = if entry.embedding.is_empty() { 0 } else { field.ok_or(MetadataRefusal::FieldNotFound)?.id };
         subscriptions::restore(&mut changed, SubscriptionEntry { collection_uid: collection.uid, field_id, ..entry })?;
     }
     *metadata = changed;

@@ -8,7 +8,7 @@ use omma_common::tenant;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
     CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRefusal, ReportJob, SetJobState,
-    SlotRange, StartDeletion, StartDuplicates,
+    SlotRange, StartDeletion, StartDuplicates, StartUpdate,
 };
 use omma_proto::v1::{Collection, JobState};
 use prost::Message;
@@ -35,8 +35,8 @@ pub(crate) fn may_step(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Running | JobState::Waiting)
 }
 
-pub(super) fn deletes(work: Option<&Work>) -> bool {
-    matches!(work, Some(Work::DeleteMatching(_)))
+pub(super) fn has_filter(work: Option<&Work>) -> bool {
+    matches!(work, Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)))
 }
 
 fn finds_duplicates(work: Option<&Work>) -> bool {
@@ -72,15 +72,22 @@ pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDup
 }
 
 pub(super) fn start_deletion(metadata: &mut Metadata, start: StartDeletion) -> Applied {
-    let collection = live_collection(metadata, start.collection_uid)?.clone();
     // A filter without a condition would hold for all images.
     let filter = start.filter.filter(|filter| filter.condition.is_some()).ok_or(MetadataRefusal::Invalid)?;
-    let work = Work::DeleteMatching(filter.encode_to_vec().into());
-    let job_id = self::start(metadata, &collection, work.clone(), start.time);
+    start_by_filter(metadata, start.collection_uid, Work::DeleteMatching(filter.encode_to_vec().into()), start.time)
+}
+
+pub(super) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> Applied {
+    start_by_filter(metadata, start.collection_uid, Work::UpdateMatching(start.update), start.time)
+}
+
+fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<Timestamp>) -> Applied {
+    let collection = live_collection(metadata, uid)?.clone();
+    let job_id = start(metadata, &collection, work.clone(), time);
     let is_replaced = |job: &JobEntry| {
         job.state() == JobState::Failed && job.collection_uid == collection.uid && job.work.as_ref() == Some(&work)
     };
-    end_all(metadata, is_replaced, JobState::Cancelled, start.time);
+    end_all(metadata, is_replaced, JobState::Cancelled, time);
     Ok(Effect { collection, job_id, changed: true })
 }
 
@@ -90,7 +97,7 @@ pub(super) fn start(metadata: &mut Metadata, collection: &Collection, work: Work
     let (uid, work) = (collection.uid, Some(work));
     let is_same = |job: &JobEntry| {
         let is_later_stage = job.work == GROUPING && finds_duplicates(work.as_ref());
-        job.collection_uid == uid && (job.work == work || is_later_stage) && !deletes(work.as_ref())
+        job.collection_uid == uid && (job.work == work || is_later_stage) && !has_filter(work.as_ref())
     };
     if let Some(running) = metadata.jobs.iter().find(|job| is_same(job) && job.state() == JobState::Running) {
         return running.id;
@@ -121,8 +128,8 @@ pub(super) fn end_all(
 ) {
     for job in metadata.jobs.iter_mut().filter(|job| !has_ended(job) && chosen(job)) {
         (job.state, job.end_time) = (state.into(), time);
-        if deletes(job.work.as_ref()) {
-            job.work = Some(Work::DeleteMatching(Bytes::new()));
+        if let Some(Work::DeleteMatching(encoded) | Work::UpdateMatching(encoded)) = &mut job.work {
+            *encoded = Bytes::new();
         }
     }
     let has_cursors = |job: &JobEntry| {
@@ -215,7 +222,7 @@ fn settle(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
         return;
     }
     job.set_state(if is_finished { JobState::Waiting } else { JobState::Running });
-    if !is_finished || job.parts.iter().any(|part| part.skipped_count > 0) {
+    if !is_finished || (!has_filter(job.work.as_ref()) && job.parts.iter().any(|part| part.skipped_count > 0)) {
         return;
     }
     let entry = metadata.collections.iter_mut().find(|entry| has_uid(entry, job.collection_uid));

@@ -37,6 +37,7 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
     // Filters and embeddings may be large.
     match &mut command.command {
         Some(Command::StartDeletion(start)) => start.filter = None,
+        Some(Command::StartUpdate(start)) => start.update = Default::default(),
         Some(Command::RestoreCollection(restore)) => *restore = RestoreCollection::default(),
         Some(Command::CreateSubscription(new)) => {
             let short = |own| Subscription { text: String::new(), image_id: String::new(), ..own };

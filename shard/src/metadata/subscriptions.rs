@@ -37,11 +37,15 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> Changed
     let at = metadata.collections.iter().position(|entry| has_uid(entry, uid) && !entry.deleting);
     let at = at.ok_or(MetadataRefusal::CollectionNotFound)?;
     let mut fields = metadata.collections[at].collection.iter().flat_map(|collection| &collection.fields);
-    let field = fields.find(|field| field.id == new.field_id).ok_or(MetadataRefusal::FieldNotFound)?;
-    let fits = field
-        .vector_space
-        .as_ref()
-        .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len());
+    let fits = if new.field_id == 0 {
+        new.embedding.is_empty() && !new.filter.is_empty()
+    } else {
+        let field = fields.find(|field| field.id == new.field_id).ok_or(MetadataRefusal::FieldNotFound)?;
+        field
+            .vector_space
+            .as_ref()
+            .is_some_and(|space| space.dimension as usize * size_of::<f32>() == new.embedding.len())
+    };
     let retention = new.subscription.as_ref().and_then(|subscription| subscription.retention);
     if !fits
         || check_collection_name(name_of(&new)).is_err()

@@ -1,9 +1,12 @@
-//! Decides whether this node takes further images, before they cause work.
+//! Decides whether this node takes further images and reads, before they cause work.
 
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
+use omma_common::fair::Permits;
+use omma_common::telemetry;
+use tracing::Instrument;
 
 use crate::group::GroupState;
 use crate::metrics::REFUSED;
@@ -33,11 +36,28 @@ impl Node {
         uid: u64,
         deadline: Deadline,
     ) -> Result<(), ApiError> {
+        self.check_has_space(shard)?;
+        wait_for_index(|| shard.state.backlog(uid), self.config.flags.max_unindexed, deadline).await
+    }
+
+    /// The same for a write that gives no vector index any work.
+    pub(crate) fn check_has_space(&self, shard: &LocalReplica) -> Result<(), ApiError> {
         // A follower cannot propose either, but would encode the pictures first.
         let state = shard.replica.check_leader()?;
         self.check_disk_space(&state)?;
-        self.check_memory(&state)?;
-        wait_for_index(|| shard.state.backlog(uid), self.config.flags.max_unindexed, deadline).await
+        self.check_memory(&state)
+    }
+
+    /// Waits until a read of `client` may run.
+    pub(crate) async fn admit_read(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
+        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
+        let permit = deadline.run("waiting for other reads", self.reads.acquire(client)).instrument(span).await?;
+        permit.ok_or_else(|| {
+            REFUSED.with(&["reads"]).inc();
+            let (_, most) = self.reads.waiting();
+            let text = format!("this client has its share of the {most} reads that may wait: send fewer at once");
+            ApiError::new(Reason::Overloaded, text).with_limit("waiting reads", most)
+        })
     }
 
     /// Refuses images while the memory of any member of the group is nearly full: each of them would index them.

@@ -7,7 +7,7 @@ use omma_proto::v1::JobState;
 
 use crate::metadata::jobs::may_step;
 
-const KINDS: [&str; 3] = ["backfill", "delete_matching", "find_duplicates"];
+const KINDS: [&str; 4] = ["backfill", "delete_matching", "find_duplicates", "update_matching"];
 /// Those of jobs that have not ended.
 const STATES: [(JobState, &str); 4] = [
     (JobState::Running, "running"),
@@ -17,11 +17,12 @@ const STATES: [(JobState, &str); 4] = [
 ];
 
 fn kind_of(work: &Work) -> &'static str {
-    let [backfill, delete_matching, find_duplicates] = KINDS;
+    let [backfill, delete_matching, find_duplicates, update_matching] = KINDS;
     match work {
         Work::Backfill(_) => backfill,
         Work::DeleteMatching(_) => delete_matching,
         Work::FindDuplicates(_) => find_duplicates,
+        Work::UpdateMatching(_) => update_matching,
     }
 }
 

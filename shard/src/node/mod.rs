@@ -17,6 +17,7 @@ pub(crate) mod peers;
 mod placement;
 mod probes;
 pub(crate) mod propose;
+pub(crate) mod put;
 mod recall;
 mod reconcile;
 mod rejoin;

@@ -42,12 +42,13 @@ pub(crate) fn put_of(header: &GroupRequestHeader, records: Vec<PutRecord>) -> Pu
         last_subscription_id: None,
         group_id: header.group_id,
         is_partial: false,
+        limits: None,
     }
 }
 
 /// Whether a record is more than a mark on a stored image.
 fn is_sent_image(record: &PutRecord) -> bool {
-    record.values.keys().any(|field| *field != DUPLICATES)
+    record.update.is_some() || record.values.keys().any(|field| *field != DUPLICATES)
 }
 
 impl LocalReplica {
@@ -86,7 +87,7 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
-        let cost = write_cost::of(command.command.as_ref(), bytes.len());
+        let cost = write_cost::of(command.command.as_ref(), bytes.len(), self.state.mean_attribute_bytes(uid));
         let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));
         drop(command);
         let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);

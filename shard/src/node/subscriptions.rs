@@ -11,25 +11,22 @@ use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::ApiError;
 use omma_common::filter;
+use omma_common::ids::GroupId;
 use omma_common::plan::fusion;
-use omma_common::schema::image::timestamp;
-use omma_common::schema::succession::{Predecessor, successor};
 use omma_common::schema::values::{self, Values};
-use omma_common::schema::{FieldView, Schema, stored};
+use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::from_bytes;
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{
-    GroupRequestHeader, Metadata, PutRecords, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch,
-};
+use omma_proto::internal::v1::{Metadata, Signal, StoredSchema, SubscriptionEntry, SubscriptionMatch};
 use omma_proto::v1::Filter;
 use parking_lot::Mutex;
+use tokio::sync::RwLock;
 
 use super::propose::now_micros;
 use super::{LocalReplica, Node, blocking};
 use crate::group::Role;
-use crate::group::state_machine::StateError;
-use crate::images::{Expiry, ImageState, best_part};
+use crate::images::best_part;
 use crate::metadata::subscriptions::{last_id, of_collection};
 
 const TICK: Duration = Duration::from_secs(5);
@@ -45,6 +42,7 @@ pub(crate) struct Watchlist {
     entries: Vec<SubscriptionEntry>,
     /// The embedding and the filter of each. The first comparison decodes them.
     queries: OnceLock<Vec<(Vec<f32>, Option<Filter>)>>,
+    writers: Mutex<HashMap<GroupId, Arc<RwLock<()>>>>,
 }
 
 /// The latest ones, by the uids of their collections.
@@ -55,44 +53,22 @@ impl Watchlist {
         self.entries.is_empty()
     }
 
-    /// Gives the records of a put their matches. What counts is the image that each one will make, with all that it inherits.
-    /// Blocks. Leaves out the last records if they would bring the events above `max_events`.
-    pub(crate) fn compare(
-        &self,
-        state: &ImageState,
-        header: &GroupRequestHeader,
-        put: &mut PutRecords,
-        max_events: usize,
-    ) -> Result<(), StateError> {
-        let (snapshot, schema) = (state.snapshot_of(header.collection_uid)?, stored::of(header));
-        let expiry = Expiry { attribute: put.expiry_attribute.clone(), until: timestamp(put.put_micros) };
-        let mut events = 0;
-        for (position, record) in put.records.iter_mut().enumerate() {
-            let old = snapshot.document(&record.id, schema.fields.keys().copied())?;
-            let version = |field| old.as_ref().and_then(|old| old.versions.get(field)).copied().unwrap_or(0);
-            let inherited = schema.fields.keys().filter(|field| !record.values.contains_key(field));
-            record.expected_versions = inherited.map(|field| (*field, version(field))).collect();
-            let live = old.as_ref().filter(|old| !expiry.includes(&old.values));
-            let next =
-                successor(&schema, live.map(|old| Predecessor { record: &old.record, values: &old.values }), record);
-            record.matches = next.map(|next| self.matches(header.into(), &schema, &next.values)).unwrap_or_default();
-            events += record.matches.len();
-            if events > max_events {
-                put.is_partial = true;
-                put.records.truncate(position);
-                break;
-            }
-        }
-        Ok(())
+    /// The lock that the collection's puts in a group share, unless one has lost a race. It only saves tries, so it may be replaced at any time.
+    pub(super) fn writers(&self, group: GroupId) -> Arc<RwLock<()>> {
+        self.writers.lock().entry(group).or_default().clone()
     }
 
     /// The subscriptions that an image with these values matches.
-    fn matches(&self, schema: Schema, stored: &StoredSchema, values: &Values) -> Vec<SubscriptionMatch> {
+    pub(super) fn matches(&self, schema: Schema, stored: &StoredSchema, values: &Values) -> Vec<SubscriptionMatch> {
         let decoded = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
         let embeddings: BTreeMap<_, _> =
             schema.added().filter(|field| field.has_embeddings()).filter_map(decoded).collect();
         let attributes = values::filterable(stored, values);
         let of = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
+            let is_wanted = || filter.as_ref().is_none_or(|filter| matches(filter, &attributes));
+            if query.is_empty() {
+                return is_wanted().then_some(SubscriptionMatch { subscription_id: entry.id, score: 1.0, r#box: None });
+            }
             let (wanted, field) = (entry.subscription.as_ref()?, schema.get(entry.field_id)?);
             // As in a search, words are only compared with whole pictures.
             let fields = [Some(field), field.regions_field().filter(|_| wanted.text.is_empty())];
@@ -100,8 +76,7 @@ impl Watchlist {
             let signal =
                 Signal { weight: 1.0, baseline: entry.baseline, inputs: vec![fusion::whole(0), fusion::of_regions(1)] };
             let best = fusion::of_signal(&signal, &scores).filter(|best| best.value >= wanted.min_score)?;
-            let is_wanted = filter.as_ref().is_none_or(|filter| matches(filter, &attributes));
-            is_wanted.then_some(SubscriptionMatch { subscription_id: entry.id, score: best.value, r#box: best.place })
+            is_wanted().then_some(SubscriptionMatch { subscription_id: entry.id, score: best.value, r#box: best.place })
         };
         let query = |entry: &SubscriptionEntry| {
             (from_bytes(&entry.embedding).unwrap_or_default(), filter::decode(&entry.filter))
@@ -123,7 +98,7 @@ impl Node {
         let watchlist = known.entry(uid).or_default();
         // Subscriptions never change, and their ids are not reused.
         if (watchlist.last_id, watchlist.entries.len()) != (last_id, entries.len()) {
-            *watchlist = Arc::new(Watchlist { last_id, entries: entries.to_vec(), queries: OnceLock::new() });
+            *watchlist = Arc::new(Watchlist { last_id, entries: entries.to_vec(), ..Watchlist::default() });
         }
         Ok(watchlist.clone())
     }

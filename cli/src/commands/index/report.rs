@@ -27,6 +27,7 @@ fn for_programs(collection: &str, tally: &Tally) -> Value {
         "pictures": tally.total,
         "created": tally.created,
         "replaced": tally.replaced.count,
+        "dropped_fields": BTreeMap::from_iter(tally.dropped_fields.iter().map(|(field, images)| (field, images.count))),
         "updated": tally.updated.count,
         "reencoded": tally.reencoded,
         "unchanged": tally.unchanged,
@@ -93,6 +94,9 @@ fn for_people(collection: &str, tally: &Tally) -> String {
     add("failed:", &tally.unmatched, "id with attributes", "ids with attributes", ": none names a picture");
     add("scaled down before sending:", &examples(tally.scaled.iter()), "large picture", "large pictures", "");
     add("replaced:", &tally.replaced, "image that had another picture", "images that had other pictures", "");
+    for (field, images) in &tally.dropped_fields {
+        add(&format!("lost the field {field} with the old picture:"), images, "image", "images", "");
+    }
     add("new attributes:", &tally.updated, "image", "images", "");
     let [(films, frames), (archives, members), (paged, further_pages)] = containers(tally);
     add(&format!("films: {} of", count(frames, "frame", "frames")), &films, "film", "films", "");

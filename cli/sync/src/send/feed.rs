@@ -73,7 +73,7 @@ impl HashedFile {
         Self { bytes: Some(picture.bytes), of_file: picture.of_file, ..Self::unread(file, picture.digest) }
     }
 
-    fn indexed(&self) -> IndexedFile {
+    pub(super) fn indexed(&self) -> IndexedFile {
         IndexedFile::new(self.file.stamp, self.digest).seen(nanos(SystemTime::now()))
     }
 }
@@ -265,6 +265,7 @@ impl Feed<'_> {
         if !wanted.is_empty() {
             record.journal.note(&noted, replaced).await;
         }
+        let wanted = self.update_in_place(wanted, &stored).await?;
         let read = |(hashed, image): (HashedFile, NewImage)| async move {
             let file_attributes = hashed.of_file.clone();
             let whole = if hashed.bytes.is_some() { hashed } else { self.read(hashed.file, None).await? };

@@ -6,6 +6,7 @@ mod feed;
 mod feed_containers;
 mod feed_renamed;
 mod feed_surroundings;
+mod feed_updates;
 mod near_duplicate;
 mod plan;
 
@@ -179,7 +180,10 @@ async fn pass(feed: &feed::Feed<'_>, inputs: Inputs) -> Result<(), ClientError> 
     let mut outcomes = feed.omma.ingest(feed.collection, ReceiverStream::new(receiver), options);
     let collecting = async {
         while let Some(outcome) = outcomes.next().await {
-            let Ingested { id, result, .. } = outcome?;
+            let Ingested { id, result, dropped_fields, .. } = outcome?;
+            for field in dropped_fields {
+                feed.tally.lock().dropped_fields.entry(field).or_default().add(&id);
+            }
             feed.tally.lock().answered(id, result)?;
             feed.progress.inc(1);
         }

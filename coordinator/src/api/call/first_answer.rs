@@ -39,6 +39,7 @@ macro_rules! changes {
 changes! {
     CreateCollectionRequest UpdateCollectionRequest DeleteCollectionRequest RestoreCollectionRequest SetAliasRequest
     DeleteAliasRequest AddFieldRequest DropFieldRequest LearnProjectionRequest DeleteModelRequest
+    UpdateMatchingImagesRequest
     DeleteMatchingImagesRequest FindDuplicatesRequest DecideDuplicatesRequest PauseJobRequest ResumeJobRequest
     CancelJobRequest CreateSubscriptionRequest DeleteSubscriptionRequest PauseMovesRequest ResumeMovesRequest
     SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest

@@ -61,16 +61,38 @@ pub(crate) async fn put(
     if images.iter().any(|image| image.find_duplicates) {
         context.caller.check_role(Role::Read)?;
     }
+    scatter(context, collection, images, write, |images| node::PutImagesRequest { images, ..Default::default() }).await
+}
+
+/// A write of one image.
+pub(super) trait OfImage: Message + Clone {
+    fn id(&self) -> &str;
+}
+
+impl OfImage for NewImage {
+    fn id(&self) -> &str {
+        &self.id
+    }
+}
+
+/// Sends each write to its group, in the request that `request_of` begins.
+pub(super) async fn scatter<W: OfImage>(
+    context: &Context,
+    collection: &Collection,
+    images: &[W],
+    write: &WriteId,
+    request_of: impl Fn(Vec<W>) -> node::PutImagesRequest + Copy,
+) -> Result<pb::PutImagesResponse, ApiError> {
     let (cluster, deadline) = (context.cluster(), context.deadline);
     let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
         let chunks = chunks(&map, images, &pending);
         let answers = join_all(chunks.iter().map(|chunk| {
             let request = node::PutImagesRequest {
                 header: Some(write.header(collection, chunk.group)),
-                images: chunk.positions.iter().map(|position| images[*position].clone()).collect(),
                 intents: chunk.positions.iter().filter_map(|position| write.intents.get(*position).cloned()).collect(),
                 request_id: part_id(&write.request_id, chunk.part),
                 client: context.client.0,
+                ..request_of(chunk.positions.iter().map(|position| images[*position].clone()).collect())
             };
             call_leader(cluster, chunk.group, deadline, request)
         }))
@@ -106,7 +128,7 @@ struct GroupBatch {
 
 /// Splits a put into parts within the limits, in the order of the request. Then splits the `pending` images of each
 /// part by group. An image's part does not depend on the map, so that it keeps its request id while slots move.
-fn chunks(map: &ClusterMap, images: &[NewImage], pending: &[usize]) -> Vec<GroupBatch> {
+fn chunks(map: &ClusterMap, images: &[impl OfImage], pending: &[usize]) -> Vec<GroupBatch> {
     let mut chunks: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
     let (mut part, mut count, mut size) = (0, 0, 0);
     let mut pending = pending.iter().peekable();
@@ -117,7 +139,7 @@ fn chunks(map: &ClusterMap, images: &[NewImage], pending: &[usize]) -> Vec<Group
         }
         (count, size) = (count + 1, size + bytes);
         if pending.next_if(|next| **next == position).is_some() {
-            chunks.entry((part, map.group_of(&image.id))).or_default().push(position);
+            chunks.entry((part, map.group_of(image.id()))).or_default().push(position);
         }
     }
     chunks.into_iter().map(|((part, group), positions)| GroupBatch { group, part, positions }).collect()
@@ -138,12 +160,12 @@ fn part_id(request_id: &str, part: usize) -> String {
 
 /// Merges the answers in the order of the request. `epoch` is that of the latest map.
 fn merge_put(
-    images: &[NewImage],
+    images: &[impl OfImage],
     answers: Vec<(GroupBatch, Result<node::PutImagesResponse, ApiError>)>,
     epoch: u64,
 ) -> Result<pb::PutImagesResponse, ApiError> {
     let mut results: Vec<_> =
-        images.iter().map(|image| PutResult { id: image.id.clone(), ..Default::default() }).collect();
+        images.iter().map(|image| PutResult { id: image.id().to_owned(), ..Default::default() }).collect();
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
     let (mut any, mut failure) = (false, None);

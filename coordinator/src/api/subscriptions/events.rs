@@ -1,5 +1,6 @@
 //! Reads the events of a subscription from all shard groups: a page at a time, or as a stream of such pages.
 
+mod attributes;
 mod page;
 
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::metrics::EVENTS_DELIVERED;
 use crate::reads::pages;
-use crate::validate;
+use crate::{search, validate};
 
 const MAX_WAIT: Duration = Duration::from_secs(20);
 /// A stream sends a message at least so often, which keeps proxies from closing it.
@@ -72,6 +73,14 @@ pub(crate) async fn list(
             // A coordinator that stops should not have to wait for this call.
             () = context.coordinator.shutdown.clone().begun() => break,
         };
+    }
+    let scale = manage::find(&map, &collection, &request.subscription)?.scale;
+    found
+        .events
+        .iter_mut()
+        .for_each(|event| event.relevance = scale.map(|scale| search::relevance(scale, event.score)));
+    if request.include_attributes {
+        attributes::add(&context, &collection, &mut found).await?;
     }
     EVENTS_DELIVERED.add(found.events.len() as u64);
     Ok(found)
@@ -127,9 +136,17 @@ async fn follow(
     request: Request<pb::FollowEventsRequest>,
 ) -> RpcResult<BoxStream<'static, Result<pb::FollowEventsResponse, Status>>> {
     let (context, headers) = (Context::new(&api.0, &request)?, request.metadata().clone().into_headers());
-    let request = request.map(|pb::FollowEventsRequest { collection, subscription, cursor, only_new }| {
-        pb::ListEventsRequest { collection, subscription, cursor, only_new, ..Default::default() }
-    });
+    let request =
+        request.map(|pb::FollowEventsRequest { collection, subscription, cursor, only_new, include_attributes }| {
+            pb::ListEventsRequest {
+                collection,
+                subscription,
+                cursor,
+                only_new,
+                include_attributes,
+                ..Default::default()
+            }
+        });
     let asked = request.get_ref().clone();
     let handler = |context, message| unary::in_collection(context, message, SCOPE, list);
     let first = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();

@@ -79,17 +79,41 @@ async fn entry(
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
     let (reader, query) = (GroupReader { context, collection, freshness: &Freshness::linearizable() }, query(request)?);
-    let plan = search::plan(reader, QUERY, &query).await.map_err(of_request)?;
+    let given = filter::read("filter", request.filter.as_ref())?;
     let is_late = |name: &str| {
         let field = collection.schema().named(name);
         name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.is_scalar() && field.follows_writes())
     };
-    if let Some(name) = plan.query.filter.as_ref().and_then(|own| filter::find_attribute(own, is_late)) {
+    if let Some(name) = given.as_ref().and_then(|own| filter::find_attribute(own, is_late)) {
         return Err(ApiError::field(
             "filter",
             format!("has {name}, which is computed after an image is stored: leave it out"),
         ));
     }
+    let entry = match &given {
+        _ if query.target.is_some() => compared(reader, &query).await?,
+        Some(alone) => SubscriptionEntry { filter: alone.encode_to_vec().into(), ..Default::default() },
+        None => return Err(ApiError::field("picture", "or else text, image_id, embedding or filter must be given")),
+    };
+    let subscription = pb::Subscription {
+        name: request.subscription.clone(),
+        text: request.text.clone(),
+        image_id: request.image_id.clone(),
+        retention: Some(prost_types::Duration { seconds, nanos: 0 }),
+        create_time: Some(SystemTime::now().into()),
+        ..entry.subscription.unwrap_or_default()
+    };
+    Ok(SubscriptionEntry {
+        collection_uid: collection.entry.uid,
+        subscription: Some(subscription),
+        given_filter: given.and(request.filter.clone()).unwrap_or_default().encode_to_vec().into(),
+        ..entry
+    })
+}
+
+/// Those parts of an entry that say how images are compared with the target of a query.
+async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
+    let (collection, plan) = (reader.collection, search::plan(reader, QUERY, query).await.map_err(of_request)?);
     let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colours)?;
@@ -101,26 +125,16 @@ async fn entry(
         return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}")));
     }
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
-    let subscription = pb::Subscription {
-        name: request.subscription.clone(),
-        text: request.text.clone(),
-        image_id: request.image_id.clone(),
-        field: field.name.clone(),
-        min_score: threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0),
-        filter: None,
-        retention: Some(prost_types::Duration { seconds, nanos: 0 }),
-        create_time: Some(SystemTime::now().into()),
-    };
-    let encoded = |filter: Option<pb::Filter>| filter.unwrap_or_default().encode_to_vec().into();
+    let min_score = threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0);
+    let filter = plan.query.filter.iter().chain(plan.boost()).cloned().reduce(|a, b| all_of([a, b]));
     Ok(SubscriptionEntry {
-        id: 0,
-        collection_uid: collection.entry.uid,
-        subscription: Some(subscription),
+        subscription: Some(pb::Subscription { field: field.name.clone(), min_score, ..Default::default() }),
         field_id: field.id,
         embedding: embedding.clone(),
         baseline: signal.baseline,
-        filter: encoded(plan.query.filter.iter().chain(plan.boost()).cloned().reduce(|a, b| all_of([a, b]))),
-        given_filter: encoded(request.filter.clone().filter(|_| plan.query.filter.is_some())),
+        scale: plan.scale,
+        filter: filter.unwrap_or_default().encode_to_vec().into(),
+        ..Default::default()
     })
 }
 
@@ -153,12 +167,21 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
         embedding.map(Target::Embedding),
     ];
     let mut targets = targets.into_iter().flatten();
-    let (target @ Some(_), None) = (targets.next(), targets.next()) else {
+    let (target, None) = (targets.next(), targets.next()) else {
         return Err(ApiError::field(
             "picture",
             "or else text, image_id or embedding must be given, but only one of them",
         ));
     };
+    let options = [
+        ("box", r#box.is_some()),
+        ("field", !field.is_empty()),
+        ("min_score", min_score.is_some()),
+        ("min_relevance", min_relevance.is_some()),
+    ];
+    if let Some((name, _)) = options.into_iter().find(|(_, is_given)| *is_given && target.is_none()) {
+        return Err(ApiError::field(name, "needs a picture, text, image_id or embedding to compare with"));
+    }
     let fields = Vec::from_iter((!field.is_empty()).then_some(pb::WeightedField { name: field, weight: None }));
     let min_relevance = min_relevance.or(min_score.is_none().then_some(ALIKE));
     Ok(pb::Query { target, r#box, fields, filter, min_score, min_relevance, ..Default::default() })
@@ -271,9 +294,12 @@ pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -
     filter::read(path, given.as_ref())?;
     validate::collection_name(path, &own.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| unreadable())?;
-    validate::embedding(path, &mut embedding, collection.vector(path, &own.field)?)?;
+    if !embedding.is_empty() || !own.field.is_empty() || parsed.is_none() {
+        validate::embedding(path, &mut embedding, collection.vector(path, &own.field)?)?;
+    }
     let is_valid = RETENTION_SECONDS.contains(&own.retention.unwrap_or_default().seconds)
         && [own.min_score, entry.baseline].iter().all(|score| score.is_finite())
+        && entry.scale.is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.alike - scale.unrelated)))
         && parsed.is_none() == entry.filter.is_empty()
         && filter::read(path, parsed.as_ref())? == parsed;
     if is_valid { Ok(entry) } else { Err(unreadable()) }

@@ -16,7 +16,7 @@ const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.sk
 /** @param {Rest.Job} job */
 const total = (job) => job.done_count + job.remaining_count + (job.kind === 'backfill' ? job.skipped_count : 0);
 /** @param {Rest.Job} job */
-const title = ({ field, kind }) => /** @type {Record<string, string>} */ ({ backfill: `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates' })[kind] ?? 'Deleting by filter';
+const title = ({ field, kind }) => /** @type {Record<string, string>} */ ({ backfill: `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates', update_matching: 'Updating attributes' })[kind] ?? 'Deleting by filter';
 /** @param {Rest.Job} job */
 export const notCompared = (job) => `${plural(job.skipped_count, 'picture')} could not be compared`;
 
@@ -24,7 +24,7 @@ export const notCompared = (job) => `${plural(job.skipped_count, 'picture')} cou
  * @param {Rest.Job} job */
 export function phrases(job) {
   const { state, done_count: done, skipped_count: skipped, time_left: left = 0 } = job;
-  const lacking = job.kind === 'find_duplicates' ? notCompared(job) : `${plural(skipped, 'picture')} without a thumbnail must be indexed again`;
+  const lacking = job.kind === 'find_duplicates' ? notCompared(job) : `${plural(skipped, 'picture')} ${job.kind === 'backfill' ? 'without a thumbnail must be indexed again' : 'had no room'}`;
   if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
   if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
   return present([

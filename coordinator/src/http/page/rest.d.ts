@@ -38,7 +38,7 @@ declare namespace Rest {
   interface Job {
     job_id: number;
     collection: string;
-    kind: 'delete_matching' | 'backfill' | 'find_duplicates';
+    kind: 'delete_matching' | 'update_matching' | 'backfill' | 'find_duplicates';
     field: string;
     state: 'running' | 'paused' | 'waiting' | 'done' | 'cancelled' | 'failed';
     done_count: number;

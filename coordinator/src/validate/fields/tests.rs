@@ -69,7 +69,6 @@ fn a_source_of_the_nodes_needs_only_its_name_and_no_setting_is_ignored() {
         ("input", Field { input: "size".into(), model: "m".into(), ..Field::default() }),
         ("background", Field { vector_space: space("mine", 2), background: true, ..Field::default() }),
         ("name", Field { name: "width".into(), ..of("size") }),
-        ("name", Field { name: "attributes".into(), model: "m".into(), ..Field::default() }),
     ] {
         assert_eq!(add(collection, wrong).unwrap_err().fields[0].0, part);
     }

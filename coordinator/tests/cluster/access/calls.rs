@@ -18,9 +18,7 @@ impl As<'_> {
     /// Calls the method `rpc` of the public API for `collection`.
     pub(super) async fn call(&self, rpc: &str, collection: &str) -> Result<(), Status> {
         let c = || collection.to_owned();
-        let (mut collections, mut images) =
-            (CollectionServiceClient::new(self.link()), ImageServiceClient::new(self.link()));
-        let mut search = SearchServiceClient::new(self.link());
+        let mut collections = CollectionServiceClient::new(self.link());
         match rpc {
             "CreateCollection" => {
                 let request = pb::CreateCollectionRequest { collection: c(), ..Default::default() };
@@ -46,6 +44,14 @@ impl As<'_> {
             "DeleteAlias" => {
                 collections.delete_alias(pb::DeleteAliasRequest { alias: c(), ..Default::default() }).await.map(drop)
             }
+            other => self.call_images(other, collection).await,
+        }
+    }
+
+    async fn call_images(&self, rpc: &str, collection: &str) -> Result<(), Status> {
+        let c = || collection.to_owned();
+        let (mut images, mut search) = (ImageServiceClient::new(self.link()), SearchServiceClient::new(self.link()));
+        match rpc {
             "PutImages" => {
                 let request = pb::PutImagesRequest { collection: c(), ..Default::default() };
                 images.put_images(request).await.map(drop)
@@ -73,6 +79,14 @@ impl As<'_> {
             }
             "CountImages" => {
                 images.count_images(pb::CountImagesRequest { collection: c(), ..Default::default() }).await.map(drop)
+            }
+            "UpdateAttributes" => {
+                let request = pb::UpdateAttributesRequest { collection: c(), ..Default::default() };
+                images.update_attributes(request).await.map(drop)
+            }
+            "UpdateMatchingImages" => {
+                let request = pb::UpdateMatchingImagesRequest { collection: c(), ..Default::default() };
+                images.update_matching_images(request).await.map(drop)
             }
             "DeleteMatchingImages" => {
                 let request = pb::DeleteMatchingImagesRequest { collection: c(), ..Default::default() };

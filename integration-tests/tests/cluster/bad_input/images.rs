@@ -49,7 +49,11 @@ fn bad_images() -> Vec<Bad> {
         bad(vector(&[1.0, f32::NEG_INFINITY, 0.0, 1.0]), InvalidEmbedding, ".embedding"),
         bad(vector(&[0.0; 4]), InvalidEmbedding, ".embedding"),
         bad(NewImage { content: None, ..vector(&[]) }, InvalidArgument, ""),
-        bad(NewImage { update_mask: vec!["attributes".into()], ..id("bad") }, InvalidArgument, ".update_mask"),
+        bad(
+            NewImage { update_mask: vec!["default".into()], if_absent: true, ..id("bad") },
+            InvalidArgument,
+            ".update_mask",
+        ),
         bad(NewImage { carry_over: vec![0xff], ..id("bad") }, InvalidArgument, ".carry_over"),
         bad(one("omma.colours", Some(Kind::BoolValue(true))), InvalidArgument, ".attributes"),
         bad(id(""), InvalidArgument, ".id"),

@@ -79,6 +79,11 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
 
     home.write("in/trip/a.xmp", xmp(r#"xmp:Rating="5""#))?;
     home.says("index in", "1 with new attributes, 1 unchanged")?;
+    home.write("in/trip/a.xmp", xmp(r#"xmp:Rating="5" xmp:CreateDate="2001-05-01""#))?;
+    home.write("prices.csv", "id,price\nb.jpg,7\n")?;
+    let report = home.json("index in --attributes prices.csv")?;
+    ensure!(report["updated"] == 2 && report["bytes_sent"] == 0, "{report}");
+    ensure!(home.ids("camera = 'Box' and (year = 2001 or price = 7)").await? == ["b.jpg", "trip/a.jpg"]);
     std::fs::rename(home.folder.join("in/trip"), home.folder.join("in/moved"))?;
     home.says("collection update photos --keep-gps", "photos")?;
     home.says("index in --prune --reencode", "1 new")?;

@@ -105,7 +105,7 @@ impl Sort<'_> {
             "FindDuplicates" | "ListDuplicates" | "DecideDuplicates" | "ListSubscriptions" => Ok(()),
             "BeginBackup" | "ReadBackup" | "RestoreCollection" | "RestoreImages" => Ok(()),
             // These name no field, and need no default.
-            "DeleteMatchingImages" | "FollowEvents" => Ok(()),
+            "DeleteMatchingImages" | "UpdateAttributes" | "UpdateMatchingImages" | "FollowEvents" => Ok(()),
             other => bail!("{other} is new: add a call of it here"),
         }
     }

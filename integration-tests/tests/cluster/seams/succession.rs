@@ -1,4 +1,4 @@
-//! Compares a collection with a model of it after each put, rename, deletion and expiry: each picture is found, nothing that was
+//! Compares a collection with a model of it after each put, update, rename, deletion and expiry: each picture is found, nothing that was
 //! said about it is lost, and each change of a matching image makes one event.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::{boolean, timestamp};
 use omma_client::{
-    CollectionOptions, ListOptions, Omma, ReadOptions, embedding_update, filter, image_from_picture, query,
-    with_embedding,
+    CollectionOptions, ListOptions, Omma, ReadOptions, attribute_update, embedding_update, filter, image_from_picture,
+    query, with_embedding,
 };
 use omma_common::duplicates::state::HIDDEN;
 use omma_integration_tests::pictures::{draw, png, scene};
 use omma_integration_tests::vectors::{generator, seed};
-use omma_proto::v1::{CreateSubscriptionRequest, DecideDuplicatesRequest, Embedding, Field, NewImage};
+use omma_proto::v1::{AttributeUpdate, CreateSubscriptionRequest, DecideDuplicatesRequest, Embedding, Field, NewImage};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
@@ -44,6 +44,7 @@ enum Step {
     /// With [`Known::picture`], [`Known::is_public`] and [`Known::is_near`].
     Put(Id, u64, bool, Option<bool>),
     Supply(Id, bool),
+    Publish(Id, bool),
     Rename(Id, Id),
     Delete(Id),
     Expire(Id),
@@ -83,11 +84,12 @@ impl Model {
     fn random_step(&self, rng: &mut StdRng) -> Step {
         let (any, free) =
             (IDS[rng.random_range(0..IDS.len())], IDS.into_iter().filter(|id| !self.images.contains_key(id)));
-        match (rng.random_range(0..12), self.images.keys().copied().choose(rng), free.choose(rng)) {
+        match (rng.random_range(0..14), self.images.keys().copied().choose(rng), free.choose(rng)) {
             (0, Some(id), _) => Step::Supply(id, rng.random()),
             (1 | 2, Some(id), Some(free)) => Step::Rename(id, free),
             (3, Some(id), _) => Step::Delete(id),
             (4, Some(id), _) => Step::Expire(id),
+            (6 | 7, Some(id), _) => Step::Publish(id, rng.random()),
             (5, Some(id), _) => Step::Hide(id),
             _ => {
                 Step::Put(any, rng.random_range(0..PICTURES), rng.random(), rng.random::<bool>().then(|| rng.random()))
@@ -115,6 +117,11 @@ impl Model {
                     self.omma.batch_get_images(NAME, vec![from.into()], &options).await?.remove(0).carry_over;
                 (to, self.images[from], NewImage { carry_over, ..image(to, self.images[from])? })
             }
+            Step::Publish(id, is_public) => {
+                self.update(attribute_update(id, [("public", boolean(is_public))])).await?;
+                let next = Known { is_public, ..self.images[id] };
+                return Ok((self.images.insert(id, next) != Some(next)).then_some(id));
+            }
             Step::Delete(id) => return self.delete(id).await.map(|()| None),
             Step::Expire(id) => return self.expire(id).await.map(|()| None),
             Step::Hide(id) => return self.hide(id).await.map(|()| None),
@@ -134,10 +141,12 @@ impl Model {
 
     async fn expire(&mut self, id: Id) -> Result<()> {
         self.images.remove(id);
-        let attributes = [("until".to_owned(), timestamp(prost_types::Timestamp { seconds: 1, nanos: 0 }))].into();
-        let update =
-            NewImage { id: id.into(), attributes, update_mask: vec!["attributes".into()], ..NewImage::default() };
-        store(&self.omma, NAME, vec![update]).await
+        let update = attribute_update(id, [("until", timestamp(prost_types::Timestamp { seconds: 1, nanos: 0 }))]);
+        self.update(AttributeUpdate { remove_others: true, ..update }).await
+    }
+
+    async fn update(&self, update: AttributeUpdate) -> Result<()> {
+        Ok(self.omma.update_attributes(NAME, vec![update]).await?.remove(0).result.map(drop)?)
     }
 
     async fn hide(&mut self, id: Id) -> Result<()> {

@@ -41,6 +41,8 @@ pub(super) enum Call {
     Put(usize, usize),
     /// The same image again and again.
     Overwrite,
+    /// An attribute of that image.
+    Update,
     PutPicture,
     Search,
     SearchByPicture,
@@ -103,6 +105,7 @@ impl Tenant {
                 self.put(n, (0..count).map(|i| labelled(n * count + i, bytes)).collect()).await?
             }
             Call::Overwrite => self.put(n, vec![vector_image("same", embedding(n))]).await?,
+            Call::Update => self.update(n).await?,
             Call::PutPicture => self.put(n, vec![picture_image("picture", picture()?)]).await?,
             Call::Search => _ = client.search(&collection, by_vector(&embedding(n)), 100).await?,
             Call::SearchByPicture => _ = client.search(&collection, Target::Picture(picture()?), 1).await?,
@@ -119,6 +122,15 @@ impl Tenant {
         let field = Some(Field { name: format!("field{n}"), ..field });
         let request = AddFieldRequest { collection: self.collection(n % COLLECTIONS), field, ..Default::default() };
         Ok(self.client(n).collections().add_field(request).await.map(drop)?)
+    }
+
+    async fn update(&self, n: usize) -> Result<()> {
+        let update = omma_client::attribute_update("same", [("n", omma_client::attributes::integer(n as i64))]);
+        let updates = vec![AttributeUpdate { condition: Some(omma_common::filter::not(exists("none"))), ..update }];
+        let request =
+            UpdateAttributesRequest { collection: self.collection(n % COLLECTIONS), updates, ..Default::default() };
+        let result = self.client(n).images().update_attributes(request).await?.into_inner().results.remove(0);
+        result.error.map_or(Ok(()), |error| Err(anyhow::anyhow!(error.message)))
     }
 
     /// The subscription matches every image with a label.

@@ -30,7 +30,7 @@ const fn row(refusal: &'static str, call: Call, at_once: usize) -> Shared {
     Shared { refusal, call, at_once, needs: (Call::Put(1, 0), COLLECTIONS) }
 }
 
-const COORDINATOR_FLAGS: &str = "--max-collections=12 --max-aliases=4 --max-jobs=8 --max-deletions=2 --max-background-fields=4 \
+const COORDINATOR_FLAGS: &str = "--max-collections=12 --max-aliases=4 --max-jobs=8 --max-filter-jobs=2 --max-background-fields=4 \
     --max-projections=6 --max-projection-mib=1 --max-subscriptions=100 --max-subscription-mib=1 --max-requests=128 \
     --request-memory-mib=128";
 const SHARD_FLAGS: &str =
@@ -40,7 +40,7 @@ const SHARED: &[Shared] = &[
     row("--max-collections", Call::CreateCollection, 1),
     row("--max-aliases", Call::SetAlias, 1),
     row("--max-jobs", Call::AddField, 1),
-    row("--max-deletions", Call::DeleteMatching, 8),
+    row("--max-filter-jobs", Call::DeleteMatching, 8),
     row("--max-background-fields", Call::AddBackgroundField, 1),
     row("--max-projections", Call::AddProjection(2), 2),
     row("--max-projection-mib", Call::AddProjection(40), 1),
@@ -54,6 +54,7 @@ const SHARED: &[Shared] = &[
     Shared { needs: (Call::Subscribe(1), 1), ..row("--max-requests", Call::Follow, 16) },
     // The comparisons with subscriptions, the budget for writes, and the proposals.
     Shared { needs: (Call::Subscribe(1), 12), ..row("", Call::Overwrite, 60) },
+    Shared { needs: (Call::Overwrite, COLLECTIONS), ..row("", Call::Update, 60) },
     // The reads, and the memory for their answers.
     row("", Call::Search, 60),
     // The places, the memory and the threads of the encoder.

@@ -40,6 +40,11 @@ impl Selection {
         self.rows.iter().map(|row| self.keys.key(row))
     }
 
+    /// Those that are greater than `key`.
+    pub fn keys_after(&self, key: u64) -> impl Iterator<Item = u64> {
+        self.rows.range(self.keys.rows_until(key)..).map(|row| self.keys.key(row))
+    }
+
     /// Leaves out the records with these keys.
     pub fn remove_keys(&mut self, keys: impl Iterator<Item = u64>) {
         keys.filter_map(|key| self.keys.row_of(key)).for_each(|row| _ = self.rows.remove(row));

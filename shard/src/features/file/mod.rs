@@ -26,11 +26,8 @@ impl Deriver for File {
             true => values::attributes_value(&image.values, field.id).attributes,
             false => image.decoded.file_attributes.clone(),
         };
-        file.extend(image.sent_file_attributes.clone());
+        file_attributes::add(&mut file, image.sent_file_attributes.clone());
         file_attributes::retain_kept(&mut file, image.keep_gps);
-        if let Some(taken) = file.get(file_attributes::TAKEN).cloned() {
-            file_attributes::set_year(&mut file, &taken);
-        }
         Ok(values::of_attributes(file, Bytes::new()))
     }
 }

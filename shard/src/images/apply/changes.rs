@@ -86,6 +86,7 @@ impl<'a> PendingChanges<'a> {
             None => ImageOutcome::default(),
         };
         let mut outcome = ImageOutcome { duplicates, ..retry::merge_outcomes(outcome, &known, is_delete) };
+        outcome.remarks.extend(retry::remarks(&stored));
         if is_delete && request_scope != 0 {
             outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
         }

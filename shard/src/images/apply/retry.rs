@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, StoredOutcome};
+use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, RecordRemark, StoredOutcome};
 use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
@@ -66,6 +66,11 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Comma
         .collect()
 }
 
+/// The remarks of the `stored` outcomes, by the ids of their images.
+pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordRemark> {
+    stored.iter().flat_map(|one| decode_outcome(&one.outcome).remarks).collect()
+}
+
 /// The parts of a request, and the effect on each.
 fn effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     let outcome = ImageOutcome::decode(stored.outcome.clone()).ok()?;
@@ -105,7 +110,7 @@ pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is
     let all: Vec<Effect> = known.iter().map(|k| k.or_else(|| new.next()).unwrap_or_default()).collect();
     match is_delete {
         true => delete_outcome(all.into_iter().map(|e| e != 0).collect()),
-        false => ImageOutcome { effects: all, ..ImageOutcome::default() },
+        false => ImageOutcome { effects: all, remarks: outcome.remarks, ..ImageOutcome::default() },
     }
 }
 

@@ -1,12 +1,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use omma_common::schema::built_in::THUMBNAIL;
+use omma_common::schema::built_in::{ATTRIBUTES, THUMBNAIL};
+use omma_proto::attributes::integer;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    DeleteRecords, DropRecords, ImageCommand, ImageOutcome, ImageRefusal, PutMode, PutRecord, StoredValue,
+    AttributeLimits, DeleteRecords, DropRecords, ImageCommand, ImageOutcome, ImageRefusal, PutMode, PutRecord,
+    PutRecords, StoredValue,
 };
-use omma_proto::v1::PutEffect;
+use omma_proto::v1::{AttributeUpdate, PutEffect};
 use prost::Message;
 
 use super::command::encode;
@@ -89,6 +91,28 @@ fn a_new_thumbnail_replaces_another_or_none() {
     for (index, (thumbnail, effect)) in (1..).zip(puts) {
         assert_eq!(run(&mut p, index, &put_picture(PutMode::Reencode, 1.0, thumbnail)).effects().next(), Some(effect));
         assert_eq!(stored(&mut p, "a").values.remove(&THUMBNAIL).unwrap_or_default(), thumbnail);
+    }
+}
+
+#[test]
+fn an_update_of_attributes_touches_no_vector_index() {
+    let (_dir, data) = empty();
+    let mut p = PendingChanges::new(&data);
+    run(&mut p, 1, &put_picture(PutMode::Unspecified, 1.0, "thumbnail"));
+    run(&mut p, 2, &put("", &["b"], 1.0));
+    for (index, id) in [(3, "a"), (4, "b")] {
+        let (before, keys) = (stored(&mut p, id), p.staged.batch.len());
+        p.index_changes.clear();
+        let update = Some(AttributeUpdate { set: [("price".into(), integer(5))].into(), ..Default::default() });
+        let records = vec![PutRecord { id: id.into(), update, ..Default::default() }];
+        let limits = Some(AttributeLimits { attributes: 1, bytes: 100, list_strings: 0 });
+        let put = PutRecords { schema: one_vector(2), records, limits, ..Default::default() };
+        run(&mut p, index, &encode("", 1, Command::Put(put)));
+        assert!(matches!(p.index_changes[&1][..], [IndexChange::Update { .. }]));
+        assert_eq!(p.staged.batch.len(), keys + 1);
+        let mut after = stored(&mut p, id);
+        assert!(after.values.remove(&ATTRIBUTES).is_some() && after.versions.remove(&ATTRIBUTES).is_some());
+        assert_eq!(after, before);
     }
 }
 

@@ -1,17 +1,19 @@
-//! Counts the images that satisfy a filter, and their attribute values; finds images for deletes by filter.
+//! Counts the images that satisfy a filter, and their attribute values; finds images for updates and deletes by filter.
 
+use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
 use omma_common::slot::{SlotSet, slot_of};
+use omma_index::AllowList;
 use omma_index::attributes::{AttributeIndex, CountedValue};
 use omma_proto::attributes::string;
-use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords};
+use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, ValueCount};
 use prost::Message;
 
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
-use crate::images::Expiry;
 use crate::images::state::ImageState;
+use crate::images::{DocId, Expiry};
 
 /// Most values that are counted per attribute.
 const MAX_VALUES: usize = 1000;
@@ -71,6 +73,29 @@ impl ImageState {
             }
         }
         Ok(found)
+    }
+
+    /// The next `most` images of `slots` after the document `cursor` that satisfy a filter, and how many follow them. Fails unless
+    /// these slots are writable.
+    pub(crate) fn next_matching(
+        &self,
+        uid: u64,
+        filter: &Filter,
+        slots: &SlotSet,
+        cursor: DocId,
+        most: usize,
+    ) -> Result<(Vec<(DocId, String)>, usize), StateError> {
+        let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |now| now.select(filter, None))?;
+        snapshot.check_owned(slots)?;
+        let with_id = |doc| Ok((doc, snapshot.images().known_record(doc)?.id));
+        let found = selection.keys_after(cursor).take(most).map(with_id).collect::<Result<Vec<_>, StateError>>()?;
+        Ok((found, selection.count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX).saturating_sub(most)))
+    }
+
+    /// The mean size of the attributes of a collection's images. Fast.
+    pub(crate) fn mean_attribute_bytes(&self, uid: u64) -> usize {
+        let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count);
+        self.collection(uid).and_then(|stored| mean(stored.totals.get(&ATTRIBUTES)?)).unwrap_or(0) as usize
     }
 
     /// Whether a collection has expired images that are not deleted yet. Fast.

@@ -3,8 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, PutRecord, PutRecords};
-use omma_proto::v1::DuplicatesOfImage;
+use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, PutRecord, PutRecords};
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::{command, retry};
@@ -16,7 +15,8 @@ use crate::images::store::outcomes;
 pub(crate) struct FirstTry {
     /// For each record: its effect, if it was written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
-    pub(crate) duplicates: Vec<DuplicatesOfImage>,
+    /// Only its duplicates and remarks.
+    pub(crate) outcome: ImageOutcome,
     /// The log index from which reads see all of it.
     pub(crate) index: u64,
 }
@@ -40,7 +40,11 @@ impl ImageState {
         let parts = command::parts(&Command::Put(PutRecords { records: records.to_vec(), ..Default::default() }));
         Ok(FirstTry {
             effects: retry::known_effects(&stored, &parts),
-            duplicates: retry::duplicates(&stored, None),
+            outcome: ImageOutcome {
+                duplicates: retry::duplicates(&stored, None),
+                remarks: retry::remarks(&stored),
+                ..ImageOutcome::default()
+            },
             index,
         })
     }

@@ -7,6 +7,7 @@ use omma_common::embeddings::Embeddings;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
+use omma_common::schema::succession::Predecessor;
 use omma_common::schema::values::{self, Values};
 use omma_proto::internal::v1::{PutMode, PutRecord, StoredCollection, StoredRecord, StoredSchema, StoredValue};
 use prost::encoding::decode_varint;
@@ -30,6 +31,10 @@ impl Document {
     fn add(&mut self, field: FieldId, value: StoredValue) {
         self.versions.insert(field, value.version);
         self.values.insert(field, value.bytes);
+    }
+
+    pub(crate) fn as_predecessor(&self) -> Predecessor<'_> {
+        Predecessor { record: &self.record, values: &self.values }
     }
 
     /// Its values with their versions.

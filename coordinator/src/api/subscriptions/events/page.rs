@@ -73,7 +73,7 @@ pub(super) fn merge(
     {
         cursor.keys.extend(place.map(|place| (place.origin, place.key)));
         let time = Some(timestamp(put_micros));
-        events.push(pb::Event { image_id, score, r#box, time, cursor: write_cursor(&cursor) });
+        events.push(pb::Event { image_id, score, r#box, time, cursor: write_cursor(&cursor), ..Default::default() });
     }
     (pb::ListEventsResponse { events, cursor: write_cursor(&cursor), missed }, cursor)
 }

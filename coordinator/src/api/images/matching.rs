@@ -1,4 +1,4 @@
-//! Deletes images by filter: starts the job, and waits a moment, in which most such jobs end.
+//! Deletes or updates images by filter: starts the job, and waits a moment, in which most such jobs end.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -8,10 +8,11 @@ use omma_common::error::ApiError;
 use omma_common::filter::exists;
 use omma_common::retry::Backoff;
 use omma_common::schema::{FieldView, Schema};
-use omma_proto::internal::v1::StartDeletion;
 use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{MatchingUpdate, StartDeletion, StartUpdate};
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{self as pb, JobState};
+use prost::Message;
 
 use crate::api::call::propose::propose;
 use crate::api::call::refusals::refused;
@@ -23,7 +24,7 @@ use crate::reads::count::count;
 use crate::reads::{hidden, unknown_attributes};
 use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
-use crate::validate::filter;
+use crate::validate::{filter, updates};
 
 /// Longest wait for the job's end.
 const MAX_WAIT: Duration = Duration::from_secs(2);
@@ -39,9 +40,7 @@ pub(crate) async fn delete_matching_images(
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    if !request.allow_unknown_attributes {
-        check_negated(reader, wanted).await?;
-    }
+    check_negated(reader, wanted, |_| request.allow_unknown_attributes).await?;
     let (filter, time) = (hidden::resolve(reader, Some(wanted.clone())).await?, Some(SystemTime::now().into()));
     let start = Command::StartDeletion(StartDeletion { collection_uid: collection.entry.uid, filter, time });
     let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
@@ -50,6 +49,39 @@ pub(crate) async fn delete_matching_images(
     let unmet = Some(wanted).filter(|_| job.state() == JobState::Done && job.done_count == 0);
     let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse { job: Some(job), collection_uid: started.collection.uid, unknown_attributes })
+}
+
+pub(crate) async fn update_matching_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::UpdateMatchingImagesRequest>,
+) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
+    let (wanted, limits) = (filter::read("filter", request.filter.as_ref())?, &context.coordinator.limits);
+    if wanted.is_some() == request.all_images {
+        return Err(ApiError::field("filter", "or else all_images must be set, but only one of them"));
+    }
+    let identity = identity(&context, &*request, &request.request_id)?;
+    let mut update =
+        pb::AttributeUpdate { set: request.set.clone(), remove: request.remove.clone(), ..Default::default() };
+    updates::change(&update, collection.schema(), limits)?;
+    let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
+    if let Some(wanted) = &wanted {
+        // To let images expire is to delete them.
+        if request.set.contains_key(&collection.entry.expiry_attribute) {
+            check_safe(collection.schema(), wanted)?;
+        }
+        check_negated(reader, wanted, |name| request.allow_unknown_attributes || request.set.contains_key(name))
+            .await?;
+    }
+    update.condition = hidden::resolve(reader, wanted.clone()).await?;
+    let update = MatchingUpdate { update: Some(update), limits: Some(updates::limits_of_image(limits)) };
+    let (update, time) = (update.encode_to_vec().into(), Some(SystemTime::now().into()));
+    let start = Command::StartUpdate(StartUpdate { collection_uid: collection.entry.uid, update, time });
+    let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
+    let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
+    let unmet = wanted.as_ref().filter(|_| job.state() == JobState::Done && job.done_count == 0);
+    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
+    Ok(pb::UpdateMatchingImagesResponse { job: Some(job), collection_uid: started.collection.uid, unknown_attributes })
 }
 
 async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
@@ -88,11 +120,15 @@ fn demands(wanted: &pb::Filter, name: &str) -> bool {
     }
 }
 
-/// Refuses a filter that holds because no image has an attribute: its name is probably misspelt.
-async fn check_negated(reader: GroupReader<'_>, wanted: &pb::Filter) -> Result<(), ApiError> {
+/// Refuses a filter that holds because no image has an attribute: its name is probably misspelt, unless it `is_meant`.
+async fn check_negated(
+    reader: GroupReader<'_>,
+    wanted: &pb::Filter,
+    is_meant: impl Fn(&str) -> bool,
+) -> Result<(), ApiError> {
     let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
     for attribute in &filter::attributes(wanted, true) {
-        if count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
+        if is_meant(attribute) || count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
             continue;
         }
         let problem = format!(

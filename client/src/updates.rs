@@ -1,0 +1,41 @@
+//! Changes the attributes of stored images.
+
+use omma_proto::v1::{AttributeUpdate, AttributeValue, Job, UpdateAttributesRequest, UpdateMatchingImagesRequest};
+
+use crate::call::{Omma, new_request_id};
+use crate::error::ClientError;
+use crate::images::PutOutcome;
+
+/// An update that sets these attributes of an image, and keeps its others.
+pub fn attribute_update<N: Into<String>>(
+    id: impl Into<String>,
+    set: impl IntoIterator<Item = (N, AttributeValue)>,
+) -> AttributeUpdate {
+    let set = set.into_iter().map(|(name, value)| (name.into(), value)).collect();
+    AttributeUpdate { id: id.into(), set, ..AttributeUpdate::default() }
+}
+
+impl Omma {
+    /// Sets and removes attributes of 1 to 1000 images, each atomically. The outcomes have the same order. An update fails alone
+    /// with `ImageNotFound`, `ImageChanged` or `ConditionNotMet`, or if its image would exceed a limit.
+    pub async fn update_attributes(
+        &self,
+        collection: &str,
+        updates: Vec<AttributeUpdate>,
+    ) -> Result<Vec<PutOutcome>, ClientError> {
+        let (collection, request_id) = (collection.to_owned(), new_request_id());
+        let request = UpdateAttributesRequest { collection, updates, request_id, collection_uid: 0 };
+        let send = |request| async move { self.images().update_attributes(request).await };
+        let response = self.call_batch("UpdateAttributes", request, send, |answer| &answer.results).await?;
+        self.remember(response.session_token.as_ref());
+        Ok(response.results.into_iter().map(PutOutcome::from_result).collect())
+    }
+
+    /// Starts a job that updates all images that satisfy a filter, and gives it two seconds. [`Omma::wait_for_job`] follows it.
+    /// The request id is set here.
+    pub async fn start_update(&self, request: UpdateMatchingImagesRequest) -> Result<Job, ClientError> {
+        let request = UpdateMatchingImagesRequest { request_id: new_request_id(), ..request };
+        let send = |request| async move { self.images().update_matching_images(request).await };
+        self.take_job(self.call("UpdateMatchingImages", request, send).await?.job)
+    }
+}

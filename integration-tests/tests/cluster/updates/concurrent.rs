@@ -1,0 +1,47 @@
+//! Updates beside each other, and beside faults.
+
+use futures::future::try_join_all;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
+    const WRITERS: i64 = 24;
+    let (cluster, omma) = &start(ClusterOptions::single("concurrent_updates"), 2).await?;
+    let has_all = Vec::from_iter((0..WRITERS).map(|n| format!("a{n} = {n}"))).join(" and ");
+    let write_all = |id| {
+        try_join_all((0..WRITERS).map(move |n| update(omma, attribute_update(id, [(format!("a{n}"), integer(n))]))))
+    };
+    write_all("0").await?;
+    subscribe(omma, &has_all).await?;
+    write_all("1").await?;
+    ensure!(
+        count(cluster, &has_all).await? == 2 && events(omma).await?.len() == 1,
+        "only the last update makes it match"
+    );
+
+    let condition = Some(filter::parse("not exists(buyer)")?);
+    let buy = |n| {
+        update(omma, AttributeUpdate { condition: condition.clone(), ..attribute_update("0", [("buyer", integer(n))]) })
+    };
+    let mut outcomes = try_join_all((0..WRITERS).map(buy)).await?;
+    outcomes.retain(|outcome| *outcome != Err(Some(Reason::ConditionNotMet)));
+    ensure!(outcomes == [Ok(PutEffect::Replaced)], "{outcomes:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_reaches_each_image_once_while_slots_move_and_a_node_dies() -> Result<()> {
+    let (cluster, omma) = &start(ClusterOptions::named("update_job"), 4000).await?;
+    subscribe(omma, "exists(sale)").await?;
+    let request = SetGroupCountRequest { group_count: 1, ..Default::default() };
+    cluster.client()?.cluster().set_group_count(request).await?;
+    let kill = async {
+        while count(cluster, "exists(sale)").await? == 0 {}
+        cluster.kill(0).and_then(|()| cluster.restart(0))
+    };
+    tokio::try_join!(update_matching(omma, "n >= 100", "sale", integer(1)), kill)?;
+    ensure!(events(omma).await?.len() == 3900);
+    ensure!(count(cluster, "sale = 1 and n >= 100").await? == 3900 && count(cluster, "sale = 1").await? == 3900);
+    Ok(())
+}

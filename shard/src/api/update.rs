@@ -1,0 +1,52 @@
+//! Updates of attributes. They are records of a put, so retries, moves and events treat both alike.
+
+use bytes::Bytes;
+use omma_common::deadline::Deadline;
+use omma_common::file_attributes::retain_kept;
+use omma_proto::internal::v1::{PutImagesRequest, PutImagesResponse, PutRecord, PutRecords};
+use omma_proto::v1::AttributeUpdate;
+use prost::Message;
+
+use super::put_result::{failure, result};
+use super::shard_api::{ApiResult, ShardApi};
+use crate::node::propose::put_of;
+use crate::node::put::Put;
+
+/// Takes the updates out of a request.
+pub(super) fn records(request: &mut PutImagesRequest) -> Vec<PutRecord> {
+    let keep_gps = request.header.as_ref().is_some_and(|header| header.keep_gps);
+    let record = |mut update: AttributeUpdate| {
+        let intent = Bytes::copy_from_slice(&blake3::hash(&update.encode_to_vec()).as_bytes()[..16]);
+        retain_kept(&mut update.file_attributes, keep_gps);
+        let (id, etag) = (std::mem::take(&mut update.id), std::mem::take(&mut update.if_match));
+        let expected_etag = (!etag.is_empty()).then_some(etag);
+        PutRecord { id, intent, expected_etag, update: Some(update), ..PutRecord::default() }
+    };
+    request.updates.drain(..).map(record).collect()
+}
+
+/// As much of a record as it takes to recognise a retry, and to answer it.
+pub(super) fn outline(PutRecord { id, intent, expected_etag, .. }: &PutRecord) -> PutRecord {
+    PutRecord { id: id.clone(), intent: intent.clone(), expected_etag: expected_etag.clone(), ..PutRecord::default() }
+}
+
+impl ShardApi {
+    pub(super) async fn update(
+        &self,
+        request: PutImagesRequest,
+        records: Vec<PutRecord>,
+        deadline: Deadline,
+    ) -> ApiResult<PutImagesResponse> {
+        let (shard, header) = self.local_replica(request.header)?;
+        self.node.check_has_space(&shard)?;
+        let outlines = Vec::from_iter(records.iter().map(outline));
+        let command = PutRecords { limits: request.limits, ..put_of(&header, records) };
+        let put = Put { header: &header, request_id: &request.request_id, command, condition: None };
+        let (outcome, applied_index) = self.node.propose_put(&shard, put, deadline).await?;
+        let results = outlines.into_iter().enumerate().map(|(at, record)| match outcome.effects.get(at) {
+            Some(effect) => result(&header, &record, *effect, &outcome),
+            None => failure(record.id, &self.node.too_many_events()),
+        });
+        Ok(PutImagesResponse { results: results.collect(), applied_index })
+    }
+}

@@ -1,0 +1,71 @@
+//! The step of a job that updates attributes by filter. The filter is also the condition of each update, so an image that has changed
+//! since it was found is only updated if it still satisfies it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+use omma_proto::internal::v1::{GroupRequestHeader, MatchingUpdate, PutRecord, PutRecords, RecordProblem};
+use omma_proto::v1::PutEffect;
+use prost::Message;
+
+use super::{PROPOSAL_TIMEOUT, STEP_TIME, Step};
+use crate::node::blocking;
+use crate::node::propose::put_of;
+use crate::node::put::Put;
+
+/// Most images of one command.
+const MAX_IMAGES: usize = 512;
+/// About the most bytes of attributes that it writes.
+const MAX_BYTES: usize = 2 << 20;
+
+impl Step<'_> {
+    pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
+        let (uid, mut update) = (self.uid, update.unwrap_or_default());
+        let filter = Arc::new(self.resolved(&update.condition.take().unwrap_or_default()).await?);
+        let bytes = update.encoded_len() + self.shard.state.mean_attribute_bytes(uid);
+        let (most, step_begun) = ((MAX_BYTES / bytes.max(1)).clamp(1, MAX_IMAGES), Instant::now());
+        while step_begun.elapsed() < STEP_TIME {
+            let begun = Instant::now();
+            self.begin_read().await?;
+            let (state, wanted, slots, cursor) =
+                (self.shard.state.clone(), filter.clone(), self.slots.clone(), self.part.cursor);
+            let (found, following) = blocking(move || state.next_matching(uid, &wanted, &slots, cursor, most)).await?;
+            (self.part.finished, self.part.remaining_count) = (found.is_empty(), (found.len() + following) as u64);
+            if self.part.finished {
+                break;
+            }
+            self.node.check_has_space(self.shard)?;
+            let header = &GroupRequestHeader { group_id: self.shard.replica.group(), ..self.node.header_of(uid)? };
+            let record = |(_, id): &(_, String)| PutRecord {
+                id: id.clone(),
+                update: Some(update.clone()),
+                ..PutRecord::default()
+            };
+            let command = PutRecords { limits, ..put_of(header, found.iter().map(record).collect()) };
+            let condition = filter.condition.is_some().then(|| filter.clone());
+            let passed = self.propose_updates(Put { header, request_id: "", command, condition }).await?;
+            self.part.cursor = found.iter().take(passed).next_back().ok_or_else(|| self.node.too_many_events())?.0;
+            self.part.remaining_count -= passed as u64;
+            // Looking again would never end while new images keep coming.
+            (self.has_advanced, self.part.finished) = (true, self.part.remaining_count == 0);
+            if self.part.finished {
+                break;
+            }
+            // Requests get the group for at least half of the time.
+            tokio::time::sleep(begun.elapsed().min(STEP_TIME)).await;
+        }
+        Ok(())
+    }
+
+    /// Returns how many of the first records are dealt with.
+    async fn propose_updates(&mut self, put: Put<'_>) -> Result<usize, ApiError> {
+        let (outcome, index) = self.node.propose_put(self.shard, put, Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        let skipped = outcome.remarks.values().filter(|remark| remark.problem() != RecordProblem::ConditionNotMet);
+        self.part.applied_index = index;
+        self.part.skipped_count += skipped.count() as u64;
+        self.done_count += outcome.effects().filter(|effect| *effect == PutEffect::Replaced).count() as u64;
+        Ok(outcome.effects.len())
+    }
+}
