@@ -9,7 +9,7 @@ use clap_complete::Shell;
 
 use crate::args::Global;
 use crate::commands::{
-    Context, alias, certs, cluster, collection, delete, duplicates, get, index, jobs, keys, learn, list, model,
+    Context, alias, certs, cluster, collection, delete, duplicates, embed, get, index, jobs, keys, learn, list, model,
     recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
@@ -69,6 +69,8 @@ pub(crate) enum Command {
     ///
     /// The likes are clustered into interests, and each gets its share of the hits.
     Recommend(recommend::RecommendArgs),
+    /// Print the embedding of a picture or a text, without storing it
+    Embed(embed::EmbedArgs),
     /// Tune the search of a collection to its labels
     ///
     /// It fits a linear projection to the stored embeddings, and tries it on images and classes that it has held back. If
@@ -161,6 +163,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Index(args) => index::run(&context, *args).await,
         Command::Search(args) => search::run(&context, args).await,
         Command::Recommend(args) => recommend::run(&context, args).await,
+        Command::Embed(args) => embed::run(&context, args).await,
         Command::Learn(args) => learn::run(&context, args).await,
         Command::Subscription(command) => subscription::run(&context, command).await,
         Command::Duplicates(args) => duplicates::run(&context, args).await,

@@ -104,7 +104,7 @@ impl Omma {
         ids: Vec<String>,
         options: &ReadOptions,
     ) -> Result<Vec<Image>, ClientError> {
-        let request = BatchGetImagesRequest {
+        let mut request = BatchGetImagesRequest {
             collection: collection.to_owned(),
             ids,
             include_carry_over: options.include_carry_over,
@@ -114,7 +114,15 @@ impl Omma {
             session_tokens: self.session_tokens(),
         };
         let send = |request| async move { self.images().batch_get_images(request).await };
-        self.call("BatchGetImages", request, send).await.map(|response| response.images)
+        let mut images = Vec::new();
+        loop {
+            let response = self.call("BatchGetImages", request.clone(), send).await?;
+            images.extend(response.images);
+            if response.remaining_ids.is_empty() {
+                return Ok(images);
+            }
+            request.ids = response.remaining_ids;
+        }
     }
 
     /// Deletes up to 1000 images; returns the number of those that existed.

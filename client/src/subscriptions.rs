@@ -25,9 +25,17 @@ impl Omma {
 
     /// The subscriptions of a collection, the oldest first.
     pub async fn list_subscriptions(&self, collection: &str) -> Result<Vec<Subscription>, ClientError> {
-        let request = ListSubscriptionsRequest { collection: collection.to_owned() };
+        let (mut all, mut page_token) = (Vec::new(), String::new());
         let send = |request| async move { self.subscriptions().list_subscriptions(request).await };
-        Ok(self.call("ListSubscriptions", request, send).await?.subscriptions)
+        loop {
+            let request = ListSubscriptionsRequest { collection: collection.to_owned(), page_token };
+            let page = self.call("ListSubscriptions", request, send).await?;
+            all.extend(page.subscriptions);
+            if page.next_page_token.is_empty() {
+                return Ok(all);
+            }
+            page_token = page.next_page_token;
+        }
     }
 
     /// Deletes a subscription and its events.

@@ -77,10 +77,12 @@ pub const MAX_TERMS: usize = 16;
 pub const MAX_FILTER_DEPTH: usize = 8;
 /// Most conditions of a filter, including those that join others.
 pub const MAX_FILTER_CONDITIONS: usize = 64;
-/// Most values in one condition of a filter.
-pub const MAX_FILTER_VALUES: usize = 256;
-/// Most bytes of a filter, encoded.
-pub const MAX_FILTER_BYTES: usize = 64 << 10;
+/// Most values and ids in all lists of a filter.
+pub const MAX_FILTER_VALUES: usize = 10_000;
+/// Most bytes of a filter, encoded: as it is sent, and with its texts parsed and their parameters filled in.
+pub const MAX_FILTER_BYTES: usize = 512 << 10;
+/// Most bytes of the filter of a job, which the metadata keep.
+pub const MAX_JOB_FILTER_BYTES: usize = 64 << 10;
 /// Most collections of a cluster.
 pub const MAX_COLLECTIONS: usize = 1000;
 /// Most aliases of a cluster.
@@ -95,5 +97,7 @@ pub const DEFAULT_MAX_PICTURE_BYTES: usize = 16 << 20;
 pub const DEFAULT_MAX_PICTURE_PIXELS: u64 = 64_000_000;
 /// Largest gRPC message between any two processes. A PutImages request with pictures fits.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
+/// Most bytes of the entries of one answer. With its token and the like, that stays below the 4 MiB that gRPC clients usually accept.
+pub const MAX_PAGE_BYTES: usize = 7 << 19;
 /// Deadline of a request without its own, in seconds.
 pub const DEFAULT_DEADLINE_SECONDS: u64 = 30;

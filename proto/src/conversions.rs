@@ -1,7 +1,15 @@
 //! Conversions between generated types, which only this crate may implement.
 
+use crate::v1::Filter;
+use crate::v1::filter::Condition;
 use crate::v1::query::Target;
 use crate::v1::term::Target as Part;
+
+impl From<Condition> for Filter {
+    fn from(condition: Condition) -> Self {
+        Self { condition: Some(condition), ..Self::default() }
+    }
+}
 
 impl From<Part> for Target {
     fn from(part: Part) -> Self {

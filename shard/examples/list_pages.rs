@@ -128,7 +128,7 @@ fn main() -> Result<(), Failure> {
     let images = state.stats().images;
     let is = |attribute: &str| {
         let equals = EqualsCondition { attribute: attribute.to_owned(), value: Some(value(Kind::BoolValue(true))) };
-        Filter { condition: Some(Condition::Equals(equals)) }
+        Filter::from(Condition::Equals(equals))
     };
     let order = |attribute: &str| ImageOrder { attribute: attribute.to_owned(), ..ImageOrder::default() };
     let by_price = order("price");

@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod collection;
 pub(crate) mod delete;
 pub(crate) mod duplicates;
+pub(crate) mod embed;
 pub(crate) mod get;
 mod hit_table;
 pub(crate) mod index;

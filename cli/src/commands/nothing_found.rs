@@ -103,7 +103,7 @@ pub(super) fn compared(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> 
         Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(compared).collect(),
         // A place that is not kept has an explanation of its own.
         Some(Condition::Within(c)) if c.attribute == "place" => vec![(PLACE, None)],
-        Some(Condition::Not(_) | Condition::Text(_) | Condition::Within(_)) | None => vec![],
+        Some(Condition::Not(_) | Condition::Text(_) | Condition::Within(_) | Condition::Ids(_)) | None => vec![],
     }
 }
 

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Context;
 use super::hit_table::hit_table;
-use super::search::number;
+use super::search::{PageArgs, number};
 use crate::args::InCollection;
 use crate::exit::CliError;
 use crate::text::count;
@@ -46,6 +46,8 @@ pub(crate) struct RecommendArgs {
     /// Return only the best hit of each group that `omma duplicates` has found.
     #[arg(long)]
     distinct: bool,
+    #[command(flatten)]
+    page: PageArgs,
 }
 
 pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), CliError> {
@@ -59,6 +61,9 @@ pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), Cl
         diversity: args.diverse,
         collapse_duplicates: args.distinct,
         include_attributes: true,
+        attribute_names: args.page.attribute_names,
+        include_thumbnail: args.page.thumbnails,
+        page_token: args.page.page_token,
         ..RecommendRequest::default()
     };
     let answer = context.connect().await?.recommend(request).await?;

@@ -77,7 +77,8 @@ pub(crate) struct SearchArgs {
     /// Return the copies of one picture or stored image, and say what kind each is. A comparison of the pictures decides,
     /// not the score.
     #[arg(long, conflicts_with_all = ["fields", "k", "min_score", "min_relevance", "only_alike", "accuracy", "group_by",
-                                      "distinct", "diverse", "filter", "consistency", "allow_partial", "crop", "without_regions"])]
+                                      "distinct", "diverse", "filter", "consistency", "allow_partial", "crop", "without_regions",
+                                      "page_token", "attribute_names", "thumbnails"])]
     copies: bool,
     /// Only images whose attributes satisfy this filter, such as "colour = 'red' and price < 10"; see below.
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
@@ -88,6 +89,22 @@ pub(crate) struct SearchArgs {
     /// Accept an answer that lacks some shard groups.
     #[arg(long)]
     allow_partial: bool,
+    #[command(flatten)]
+    page: PageArgs,
+}
+
+/// Which page of hits, and what they bring.
+#[derive(Debug, Args)]
+pub(super) struct PageArgs {
+    /// Go on after an earlier page of the same search: its `next_page_token`, which --json writes.
+    #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
+    pub(super) page_token: String,
+    /// Return only this attribute of the hits. May be repeated.
+    #[arg(long = "attribute", value_name = "NAME")]
+    pub(super) attribute_names: Vec<String>,
+    /// With --json: return the thumbnails of the hits, in base64.
+    #[arg(long)]
+    pub(super) thumbnails: bool,
 }
 
 /// What to search for: pictures, words, stored images or embeddings. Several are added up.
@@ -159,20 +176,29 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         ..target(parts.clone(), args.crop, args.k)?
     };
     let omma = context.connect().await?;
-    let options =
-        SearchOptions { consistency: args.consistency, allow_partial: args.allow_partial, include_attributes: true };
-    let collection = &args.within.collection;
-    let mut answer = omma.search(collection, query.clone(), &options).await;
+    let options = SearchOptions {
+        consistency: args.consistency,
+        allow_partial: args.allow_partial,
+        include_attributes: true,
+        attribute_names: args.page.attribute_names,
+        include_thumbnail: args.page.thumbnails,
+    };
+    let (collection, token) = (&args.within.collection, &args.page.page_token);
+    let mut answer = omma.search_page(collection, query.clone(), &options, token).await;
     if let Err(error) = &answer
         && error.reason() == Some(Reason::PictureTooLarge)
     {
         fit(&mut parts, Limits::from_errors(std::iter::once(error))).await;
         Query { target: query.target, terms: query.terms, .. } = target(parts, args.crop, args.k)?;
-        answer = omma.search(collection, query.clone(), &options).await;
+        answer = omma.search_page(collection, query.clone(), &options, token).await;
     }
     let answer = answer?;
     if answer.hits.is_empty() {
-        let why = nothing_found::reason(&omma, collection, &query, &options).await;
+        let why = match (token.is_empty(), answer.fields.is_empty() && !answer.unknown_words.is_empty()) {
+            (false, _) => "There are no more hits.".to_owned(),
+            (true, true) => "The model knows nothing that these words name.".to_owned(),
+            (true, false) => nothing_found::reason(&omma, collection, &query, &options).await,
+        };
         let for_programs = || {
             let mut value = json!(answer);
             value["nothing_found"] = json!(why);

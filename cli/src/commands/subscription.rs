@@ -141,7 +141,7 @@ async fn request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError
         image_id: args.id.unwrap_or_default(),
         r#box: args.crop,
         field: args.field.unwrap_or_default(),
-        filter: args.filter.map(|text| Filter { condition: Some(Condition::Text(text)) }),
+        filter: args.filter.map(|text| Filter::from(Condition::Text(text))),
         min_score: args.min_score,
         min_relevance: args.min_relevance,
         retention: Some(args.retention.try_into().unwrap_or_default()),

@@ -157,6 +157,10 @@ impl SearchService for Shared {
         Ok(Response::new(answer(hits, r.include_attributes)))
     }
 
+    async fn embed(&self, _: Request<EmbedRequest>) -> Result<Response<EmbedResponse>, Status> {
+        Err(Status::unimplemented("tried with a real cluster"))
+    }
+
     async fn recommend(&self, _: Request<RecommendRequest>) -> Result<Response<RecommendResponse>, Status> {
         Err(Status::unimplemented("tried with a real cluster"))
     }
@@ -289,7 +293,7 @@ impl ImageService for Shared {
         for id in &r.ids {
             images.extend(state.store.image(&r.collection, id, r.include_embeddings)?);
         }
-        Ok(Response::new(BatchGetImagesResponse { images }))
+        Ok(Response::new(BatchGetImagesResponse { images, remaining_ids: Vec::new() }))
     }
 
     async fn delete_images(

@@ -60,7 +60,7 @@ pub fn asks_for_hidden(filter: &Filter) -> bool {
             | Condition::Exists(ExistsCondition { attribute }),
         ) => attribute == HIDDEN,
         // They never hold for a bool.
-        Some(Condition::Range(_) | Condition::Within(_) | Condition::Text(_)) | None => false,
+        Some(Condition::Range(_) | Condition::Within(_) | Condition::Text(_) | Condition::Ids(_)) | None => false,
     }
 }
 

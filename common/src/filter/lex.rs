@@ -1,9 +1,12 @@
 //! Splits the text of a filter into tokens.
 
-use omma_proto::v1::AttributeValue;
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::{AttributeValue, Filter};
+use prost::Message;
 use prost_types::Timestamp;
 
 use super::parse::Problem;
+use crate::limits::{MAX_FILTER_BYTES, MAX_FILTER_VALUES};
 use omma_proto::attributes;
 
 /// A token.
@@ -15,6 +18,8 @@ pub(super) enum Token {
     Name(String),
     /// A text, number or time.
     Value(AttributeValue),
+    /// The values of a parameter that is a list.
+    List(Vec<AttributeValue>),
     /// A whole day in UTC, as its first moment.
     Day(Timestamp),
     /// `=`, `!=`, `<`, `<=`, `>`, `>=`, `(`, `)`, `,`.
@@ -26,9 +31,12 @@ pub(super) enum Token {
 /// Longer signs come first.
 const SIGNS: [&str; 11] = ["!=", "<>", "<=", ">=", "==", "=", "<", ">", "(", ")", ","];
 
-/// Returns all tokens, including the end, with their positions in bytes.
-pub(super) fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Problem> {
-    let mut found = Vec::new();
+/// More tokens than a filter within the limits needs. Each value of a list counts as one.
+const MAX_TOKENS: usize = 3 * MAX_FILTER_VALUES;
+
+/// Returns all tokens, including the end, with their positions in bytes. Each `$name` becomes one token with its value in `given`.
+pub(super) fn tokens(text: &str, given: &Filter) -> Result<Vec<(usize, Token)>, Problem> {
+    let (mut found, mut listed, mut bytes) = (Vec::new(), 0, 0);
     let mut at = 0;
     while let Some(first) = text[at..].chars().next() {
         let rest = &text[at..];
@@ -38,6 +46,7 @@ pub(super) fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Problem> {
                 continue;
             }
             '"' | '\'' => quoted(rest, first, at).map(|(text, len)| (Token::Value(attributes::string(text)), len))?,
+            '$' => parameter(rest, at, given)?,
             '`' => quoted(rest, first, at).map(|(name, len)| (Token::Name(name), len))?,
             c if c.is_ascii_digit() || c == '-' || c == '+' || c == '.' => number_or_time(rest, at)?,
             c if c.is_alphabetic() || c == '_' => {
@@ -52,11 +61,42 @@ pub(super) fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Problem> {
                 None => return Err(Problem::at(at, format!("unexpected {c:?}"))),
             },
         };
+        match &token {
+            Token::Value(value) => bytes += value.encoded_len(),
+            Token::List(values) => {
+                listed += values.len();
+                bytes += values.iter().map(Message::encoded_len).sum::<usize>();
+            }
+            _ => {}
+        }
+        // A short text can name a large parameter thousands of times.
+        if found.len() + listed > MAX_TOKENS || bytes > MAX_FILTER_BYTES {
+            let limits = format!("{MAX_FILTER_VALUES} values and {MAX_FILTER_BYTES} bytes are allowed");
+            return Err(Problem::at(
+                at,
+                format!("the filter is too large: {limits}, and a parameter counts for each use"),
+            ));
+        }
         found.push((at, token));
         at += len;
     }
     found.push((text.len(), Token::End));
     Ok(found)
+}
+
+/// The value of the `$name` at the beginning of `rest`, and the length of that.
+fn parameter(rest: &str, at: usize, given: &Filter) -> Result<(Token, usize), Problem> {
+    let name = rest[1..].split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+    let token = match (given.parameters.get(name), given.list_parameters.get(name)) {
+        (Some(AttributeValue { kind: Some(Kind::StringListValue(list)) }), None) => {
+            Token::List(list.values.iter().map(attributes::string).collect())
+        }
+        (Some(value), None) => Token::Value(value.clone()),
+        (None, Some(list)) => Token::List(list.values.clone()),
+        (None, None) => return Err(Problem::at(at, format!("the parameter ${name:.40} has no value"))),
+        (Some(_), Some(_)) => return Err(Problem::at(at, format!("the parameter ${name:.40} has two values"))),
+    };
+    Ok((token, 1 + name.len()))
 }
 
 /// Reads a quoted text. A backslash escapes the next character.

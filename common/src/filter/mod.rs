@@ -1,4 +1,4 @@
-//! Filters: which images a query may return, by their attributes.
+//! Filters: which images a query may return, by their attributes and ids.
 //!
 //! ```
 //! use omma_common::filter;
@@ -17,12 +17,13 @@ mod parse;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{
-    AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, InCondition, RangeCondition, WithinCondition,
+    AttributeValue, EqualsCondition, ExistsCondition, Filter, FilterList, IdCondition, InCondition, RangeCondition,
+    WithinCondition,
 };
-pub use parse::{GRAMMAR, ParseError, parse};
+pub use parse::{GRAMMAR, ParseError, parse, parse_with};
 
 fn of(condition: Condition) -> Filter {
-    Filter { condition: Some(condition) }
+    Filter::from(condition)
 }
 
 /// Reads a filter that the metadata keep encoded; `None` if there is none, or it is unreadable.
@@ -35,9 +36,20 @@ pub fn equals(attribute: impl Into<String>, value: AttributeValue) -> Filter {
     of(Condition::Equals(EqualsCondition { attribute: attribute.into(), value: Some(value) }))
 }
 
-/// The attribute equals one of 1 to 256 values.
+/// The attribute equals one of the values.
 pub fn is_in(attribute: impl Into<String>, values: impl IntoIterator<Item = AttributeValue>) -> Filter {
     of(Condition::In(InCondition { attribute: attribute.into(), values: values.into_iter().collect() }))
+}
+
+/// The image has one of the ids.
+pub fn ids(ids: impl IntoIterator<Item = impl Into<String>>) -> Filter {
+    of(Condition::Ids(IdCondition { ids: ids.into_iter().map(Into::into).collect() }))
+}
+
+/// A text in the [`GRAMMAR`] with the value of each `$name`, which the server parses. It may be a part of another filter.
+pub fn text<'a>(text: impl Into<String>, parameters: impl IntoIterator<Item = (&'a str, AttributeValue)>) -> Filter {
+    let parameters = parameters.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+    Filter { parameters, ..of(Condition::Text(text.into())) }
 }
 
 fn range(attribute: impl Into<String>, lower: Option<Lower>, upper: Option<Upper>) -> Filter {

@@ -1,11 +1,12 @@
 //! Parses filters that people type.
 
 use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
 use prost_types::Timestamp;
 
 use super::lex::{Token, no_order, number_or_time, tokens};
-use super::{all_of, any_of, at_least, at_most, between, equals, exists, greater_than, is_in, less_than, not};
+use super::{all_of, any_of, at_least, at_most, between, equals, exists, greater_than, ids, is_in, less_than, not};
 use crate::limits::MAX_ATTRIBUTE_NAME_BYTES;
 use omma_proto::attributes;
 
@@ -15,9 +16,11 @@ filter     = part { or part }
 part       = condition { and condition }
 condition  = not condition | ( filter ) | exists( name ) | name = value | name != value
            | name < value | name <= value | name > value | name >= value | name between value and value
-           | name [not] in ( value { , value } ) | name within number km|m|mi of ( latitude , longitude )
+           | name [not] in list | name within number km|m|mi of ( latitude , longitude )
+           | id = value | id != value | id [not] in list (the image's id; an attribute of that name is `id`)
+list       = ( value { , value } )
 name       = letters, digits and _ - . : after a letter or _; anything else in `back-quotes`
-value      = 'text' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
+value      = 'Levi\\'s' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
 
 /// Deepest nesting of parentheses. The server allows less nesting of conditions.
 const DEEPEST: usize = 32;
@@ -49,7 +52,12 @@ impl Problem {
 
 /// Parses a filter in the [`GRAMMAR`]. Keywords may be in capitals.
 pub fn parse(text: &str) -> Result<Filter, ParseError> {
-    read(text).map_err(|problem| {
+    parse_with(text, &Filter::default())
+}
+
+/// As [`parse`], where `$name` may stand for a value or a list among the parameters of `given`.
+pub fn parse_with(text: &str, given: &Filter) -> Result<Filter, ParseError> {
+    read(text, given).map_err(|problem| {
         let skipped = text[..problem.at].chars().count().saturating_sub(SHOWN);
         // Kept on one line, so that the mark is below its position.
         let mut rest = text.chars().skip(skipped).map(|c| if c.is_control() { ' ' } else { c });
@@ -67,8 +75,8 @@ pub fn parse(text: &str) -> Result<Filter, ParseError> {
     })
 }
 
-fn read(text: &str) -> Result<Filter, Problem> {
-    let mut parser = Parser { tokens: tokens(text)?, next: 0, depth: 0 };
+fn read(text: &str, given: &Filter) -> Result<Filter, Problem> {
+    let mut parser = Parser { tokens: tokens(text, given)?, next: 0, depth: 0 };
     let filter = parser.filter()?;
     match parser.peek() {
         Token::End => Ok(filter),
@@ -99,6 +107,17 @@ fn any_value(name: String, values: Vec<Value>) -> Filter {
     match values.iter().any(|(_, next)| next.is_some()) {
         true => any_of(values.into_iter().map(|(value, next)| is(name.clone(), value, next))),
         false => is_in(name, values.into_iter().map(|(value, _)| value)),
+    }
+}
+
+/// The same comparison for the id instead of an attribute, if there is one.
+fn on_ids(filter: Filter) -> Option<Filter> {
+    let id = |value: AttributeValue| if let Some(Kind::StringValue(id)) = value.kind { Some(id) } else { None };
+    match filter.condition? {
+        Condition::Equals(one) => Some(ids([id(one.value?)?])),
+        Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
+        Condition::Not(part) => on_ids(*part).map(not),
+        _ => None,
     }
 }
 
@@ -133,6 +152,7 @@ impl Parser {
         let found = match self.peek() {
             Token::Word(word) | Token::Name(word) => format!("{word:?}"),
             Token::Value(_) | Token::Day(_) => "a value".to_owned(),
+            Token::List(_) => "a list".to_owned(),
             Token::Sign(sign) => format!("{sign:?}"),
             Token::End => "the end".to_owned(),
         };
@@ -184,8 +204,12 @@ impl Parser {
             self.sign(")")?;
             return Ok(exists(name));
         }
+        let (at, is_id) = (self.tokens[self.next].0, matches!(self.peek(), Token::Word(word) if word == "id"));
         let name = self.name()?;
-        self.comparison(name)
+        let filter = self.comparison(name)?;
+        let problem =
+            "an image's id is only compared with texts, by =, != or in; for an attribute of that name, write `id`";
+        if is_id { on_ids(filter).ok_or_else(|| Problem::at(at, problem)) } else { Ok(filter) }
     }
 
     fn comparison(&mut self, name: String) -> Result<Filter, Problem> {
@@ -308,6 +332,10 @@ impl Parser {
     }
 
     fn values(&mut self) -> Result<Vec<Value>, Problem> {
+        if let Token::List(values) = &mut self.tokens[self.next].1 {
+            self.next += 1;
+            return Ok(values.drain(..).map(|value| (value, None)).collect());
+        }
         self.sign("(")?;
         let mut values = vec![self.value()?];
         while self.took_sign(",") {

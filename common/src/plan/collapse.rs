@@ -2,22 +2,33 @@
 
 use std::collections::HashMap;
 
+use omma_proto::internal::v1::Shown;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
+use super::shown::{Fingerprint, fingerprint, unpack};
 use crate::attribute_keys::value_key;
 
 /// Decides which hits to keep, one after the other, best first.
 #[derive(Debug)]
 pub struct Collapser {
     most: usize,
-    kept: HashMap<Vec<u8>, usize>,
+    kept: HashMap<Fingerprint, usize>,
 }
 
 impl Collapser {
     /// Keeps at most `most` hits for each value.
     pub fn new(most: usize) -> Self {
         Self { most, kept: HashMap::new() }
+    }
+
+    /// Also counts the hits of earlier pages.
+    #[must_use]
+    pub fn after(mut self, shown: Option<&Shown>) -> Self {
+        for value in shown.iter().flat_map(|shown| unpack(&shown.values)) {
+            *self.kept.entry(*value).or_default() += 1;
+        }
+        self
     }
 
     /// Admits and counts the next hit, unless its value is full. A hit without a value is admitted.
@@ -35,7 +46,7 @@ impl Collapser {
 
     /// Whether all values of a hit are free. It then counts for them, if there are at most `most_values`.
     fn admit(&mut self, value: Option<&AttributeValue>, most_values: usize) -> bool {
-        let names: Vec<_> = single_values(value).iter().map(value_key).collect();
+        let names = value_fingerprints(value);
         let free = names.iter().all(|name| self.kept.get(name).is_none_or(|kept| *kept < self.most));
         if free && names.len() <= most_values {
             names.into_iter().for_each(|name| *self.kept.entry(name).or_default() += 1);
@@ -45,9 +56,16 @@ impl Collapser {
 
     /// Those values of a hit that already have all their hits.
     pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
-        let is_full = |value: &AttributeValue| self.kept.get(&value_key(value)).is_some_and(|kept| *kept >= self.most);
+        let is_full = |value: &AttributeValue| {
+            self.kept.get(&fingerprint(value_key(value))).is_some_and(|kept| *kept >= self.most)
+        };
         single_values(value).into_iter().filter(is_full).collect()
     }
+}
+
+/// Those of the values for which a hit counts.
+pub fn value_fingerprints(value: Option<&AttributeValue>) -> Vec<Fingerprint> {
+    single_values(value).iter().map(value_key).map(fingerprint).collect()
 }
 
 fn single_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {

@@ -2,11 +2,12 @@
 
 mod collapse;
 pub mod fusion;
+pub mod shown;
 
 use std::cmp::Ordering;
 
 use bytes::Bytes;
-pub use collapse::Collapser;
+pub use collapse::{Collapser, value_fingerprints};
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Knn, Retriever, Signal};
 use omma_proto::v1::Filter;

@@ -16,6 +16,7 @@ use super::{duplicates, jobs, search};
 use crate::access::Role::{Admin, Read, Write};
 use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
 use crate::http;
+use crate::search::PageToken;
 
 const GET: Method = Method::GET;
 const PUT: Method = Method::PUT;
@@ -40,7 +41,7 @@ pub(crate) static CALLS: LazyLock<Table> = LazyLock::new(|| {
 });
 
 fn of_images(t: &mut Table) {
-    t.in_collection(Read, search::search_one, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Read, search::search_one, |m| Scope::of(&m.collection, PageToken::collection_of(&m.page_token)))
         .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
         .route(GET, "/v1/collections/{collection}/search", http::search::by_parameters());
     t.in_collection(Read, search::search_many, |m| CollectionOrAlias(&m.collection)).route(
@@ -57,13 +58,12 @@ fn of_images(t: &mut Table) {
         .route(GET, "/v1/collections/{collection}/images/{id}/thumbnail", http::images::thumbnail());
     t.in_collection(Read, read::batch_get_images, |m| CollectionOrAlias(&m.collection))
         .plain(POST, "/v1/collections/{collection}/get");
-    t.in_collection(Read, read::list_images, |m| CollectionOrAlias(&m.collection)).route(
-        GET,
-        "/v1/collections/{collection}/images",
-        http::images::list(),
-    );
+    t.in_collection(Read, read::list_images, |m| CollectionOrAlias(&m.collection))
+        .route(GET, "/v1/collections/{collection}/images", http::lists::by_parameters())
+        .route(POST, "/v1/collections/{collection}/list", http::lists::by_body());
     t.in_collection(Read, read::count_images, |m| CollectionOrAlias(&m.collection))
-        .plain(GET, "/v1/collections/{collection}/count");
+        .plain(GET, "/v1/collections/{collection}/count")
+        .route(POST, "/v1/collections/{collection}/count", http::lists::count_by_body());
     t.in_collection(Write, delete::delete_images, |m| Scope::of(&m.collection, m.collection_uid))
         .plain(POST, "/v1/collections/{collection}/delete")
         .route(DELETE, "/v1/collections/{collection}/images/{id}", http::images::delete());
@@ -150,12 +150,14 @@ fn of_duplicates(t: &mut Table) {
 }
 
 fn of_learning(t: &mut Table) {
-    t.in_collection(Read, search::recommend, |m| CollectionOrAlias(&m.collection))
+    t.in_collection(Read, search::recommend, |m| Scope::of(&m.collection, PageToken::collection_of(&m.page_token)))
         .plain(POST, "/v1/collections/{collection}/recommend");
     t.change(Admin, learn::learn, |m| Collection(&m.collection)).plain(POST, "/v1/collections/{collection}/learn");
     t.in_collection(Read, projections::get, |m| CollectionOrAlias(&m.collection))
         .or(Admin)
         .plain(GET, "/v1/collections/{collection}/fields/{field}/projection");
+    t.in_collection(Read, search::embed, |m| CollectionOrAlias(&m.collection))
+        .plain(POST, "/v1/collections/{collection}/embed");
 }
 
 fn of_subscriptions(t: &mut Table) {
@@ -202,7 +204,7 @@ mod tests {
     #[test]
     fn only_calls_that_read_can_do_without_write_or_admin() {
         for row in &CALLS.rows {
-            let reads = ["Get", "List", "Count", "Search", "Recommend", "Follow", "Compare"]
+            let reads = ["Get", "List", "Count", "Search", "Recommend", "Follow", "Compare", "Embed"]
                 .iter()
                 .any(|verb| row.rpc.name.trim_start_matches("Batch").starts_with(verb));
             let is_part = row.rpc.name == "UploadModelFile";

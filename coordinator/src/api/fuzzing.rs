@@ -145,7 +145,7 @@ mod tests {
         let equals = pb::EqualsCondition { attribute: "size".into(), value: Some(number()) };
         let lower = Some(Lower::AtLeast(number()));
         let range = pb::RangeCondition { attribute: "size".into(), lower, upper: None };
-        let of = |condition| pb::Filter { condition: Some(condition) };
+        let of = pb::Filter::from;
         let both = pb::FilterList { filters: vec![of(Condition::Equals(equals)), of(Condition::Range(range))] };
         let filter = Some(of(Condition::Not(Box::new(of(Condition::AllOf(both))))));
         let target = Some(Target::Embedding(pb::Embedding { values: vec![0.6, 0.8] }));

@@ -177,6 +177,10 @@ impl Route {
         let mut all = self.fields(generator);
         all.retain(|name, _| self.endpoint.takes_fields || COMMON_PARAMETERS.contains(&name.as_str()));
         all.extend(self.endpoint.more_parameters.into_iter().flat_map(|more| properties(more(generator))));
+        if let Some(filter) = all.get_mut("filter") {
+            let description = "A filter: its text, such as `colour = 'red' and price < 10`, or its object as JSON.";
+            *filter = json!({ "type": "string", "description": description });
+        }
         // Pictures, embeddings and lists of objects need a body.
         let is_text = |schema: &Value| schema.get("items").is_none_or(|items| items["type"] == "string");
         all.retain(|_, schema| is_text(schema) && schema.get("contentEncoding").is_none());

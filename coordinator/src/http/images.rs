@@ -301,45 +301,6 @@ async fn serve_delete(call: Call) -> Answer {
     Ok(json_response(&answer))
 }
 
-#[derive(Default, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-struct Order {
-    /// Orders by the time when images were first stored.
-    order: Option<Age>,
-    /// Orders by an attribute, a number or a time; with `-` before its name, from the greatest.
-    order_by: Option<String>,
-}
-
-#[derive(PartialEq, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-enum Age {
-    Newest,
-    Oldest,
-}
-
-pub(crate) fn list() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::ListImagesResponse>("", |call| Box::pin(serve_list(call)));
-    Endpoint { takes_fields: true, more_parameters: Some(Order::json_schema), ..endpoint }
-}
-
-async fn serve_list(call: Call) -> Answer {
-    let make = |request: &RestRequest| {
-        let order = match request.parameters()? {
-            Order { order: None, order_by: None } => None,
-            Order { order: Some(age), order_by: None } => {
-                Some(pb::ImageOrder { attribute: String::new(), descending: age == Age::Newest, by_create_time: true })
-            }
-            Order { order: None, order_by: Some(text) } => {
-                let (name, descending) = text.strip_prefix('-').map_or((&*text, false), |name| (name, true));
-                Some(pb::ImageOrder { attribute: name.to_owned(), descending, by_create_time: false })
-            }
-            _ => return Err(ApiError::field("order", "cannot be combined with order_by")),
-        };
-        Ok(pb::ListImagesRequest { order, ..request.parameters()? })
-    };
-    call.answer_json::<_, pb::ListImagesResponse>(make).await
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,6 +15,7 @@ mod form;
 mod id_path;
 pub(crate) mod images;
 pub(crate) mod ingest;
+pub(crate) mod lists;
 mod openapi;
 mod origin;
 mod page;

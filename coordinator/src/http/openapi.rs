@@ -113,8 +113,8 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
         .path_parameters()
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schemas[name] }));
     let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
-        // These may be objects in a body. Generated clients would make several parameters of an object.
-        if ["filter", "box"].contains(&name.as_str()) {
+        // It may be an object in a body. Generated clients would make several parameters of an object.
+        if name == "box" {
             schema = json!({ "type": "string", "description": schema["description"] });
         }
         schema.as_object_mut().map(|schema| schema.remove("default"));

@@ -119,10 +119,11 @@ fn without_types(line: &str) -> String {
     around.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}{}", without_types(after)))
 }
 
-/// Also leaves out the spaces around `=`, in lines that can have neither a quoted text nor a pattern.
+/// Also leaves out the spaces around `=` and after commas, in lines that can have neither a quoted text nor a pattern.
 fn compact_script(source: &str) -> String {
-    let line =
-        |line: &str| if line.contains(['\'', '"', '`', '/']) { line.to_owned() } else { line.replace(" = ", "=") };
+    let line = |line: &str| {
+        if line.contains(['\'', '"', '`', '/']) { line.to_owned() } else { line.replace(" = ", "=").replace(", ", ",") }
+    };
     compact(source).split_inclusive('\n').map(line).collect()
 }
 

@@ -135,6 +135,11 @@ fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> 
         [text] if is("integer") => text.parse::<i64>().ok().map(Value::from),
         [text] if is("number") => text.parse().ok().and_then(Number::from_f64).map(Value::from),
         [text] if is("boolean") => text.parse::<bool>().ok().map(Value::from),
+        // No text of a filter begins with a brace.
+        [text] if name == "filter" && text.trim_start().starts_with('{') => {
+            let filter = serde_json::from_str::<omma_proto::v1::Filter>(text);
+            Some(json!(filter.map_err(|error| ApiError::field(name, format!("cannot be read: {error}")))?))
+        }
         [text] => Some(json!(text)),
         _ => return Err(repeated(name)),
     };

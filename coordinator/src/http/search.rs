@@ -1,5 +1,7 @@
 //! The routes of searches.
 
+use std::collections::BTreeSet;
+
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_QUERIES, MAX_TERMS, MAX_VECTOR_FIELDS};
 use omma_proto::v1::query::Target;
@@ -58,6 +60,13 @@ struct JsonQuery {
     without_regions: bool,
     /// Returns the attributes of the hits.
     include_attributes: bool,
+    /// Returns only these attributes of the hits: up to 64.
+    #[serde(deserialize_with = "json::list")]
+    attribute_names: Vec<String>,
+    /// Returns the thumbnails of the hits.
+    include_thumbnail: bool,
+    /// The `next_page_token` of the previous page of the same query. Not in a batch.
+    page_token: Option<String>,
 }
 
 /// A field in a query.
@@ -148,11 +157,20 @@ impl JsonQuery {
             collapse_duplicates: self.collapse_duplicates || other.collapse_duplicates,
             include_hidden: self.include_hidden || other.include_hidden,
             include_attributes: self.include_attributes || other.include_attributes,
+            attribute_names: [self.attribute_names, other.attribute_names].concat(),
+            include_thumbnail: self.include_thumbnail || other.include_thumbnail,
+            page_token: self.page_token.or(other.page_token),
         }
     }
 
     /// `path` is the query's field, followed by a dot.
     fn message(self, path: &str) -> Result<pb::Query, ApiError> {
+        if self.page_token.is_some_and(|token| !token.is_empty()) {
+            return Err(ApiError::field(
+                format!("{path}page_token"),
+                "cannot be used in a batch: send this query alone",
+            ));
+        }
         let Self { picture, embedding, image_id, text, .. } = self;
         let whole = JsonTerm { picture, embedding, image_id, text, ..Default::default() }.message(path)?;
         let term = |(i, term): (usize, JsonTerm)| term.message(&format!("{path}terms[{i}]."));
@@ -197,7 +215,13 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
         }
         wanted = body.or(wanted);
     }
-    let include_attributes = wanted.include_attributes;
+    let request = pb::SearchRequest {
+        include_attributes: wanted.include_attributes,
+        attribute_names: std::mem::take(&mut wanted.attribute_names),
+        include_thumbnail: wanted.include_thumbnail,
+        page_token: wanted.page_token.take().unwrap_or_default(),
+        ..rest_request.parameters()?
+    };
     let mut query = wanted.message("")?;
     let picture = match &rest_request.form {
         Some(form) if !form.files.is_empty() => Some(form.only_picture()?),
@@ -214,7 +238,7 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     if query.target.is_none() && query.terms.is_empty() {
         return Err(ApiError::field("picture", "is missing, and so are text, embedding, image_id and terms: give one"));
     }
-    Ok(pb::SearchRequest { query: Some(query), include_attributes, ..rest_request.parameters()? })
+    Ok(pb::SearchRequest { query: Some(query), ..request })
 }
 
 /// A search whose query is in the query string.
@@ -248,10 +272,20 @@ async fn serve_batch(call: Call) -> Answer {
     let make = |rest_request: &RestRequest| {
         let Queries { queries } = rest_request.json()?;
         // The protocol has one setting for all queries.
-        let include_attributes = queries.iter().any(|query| query.include_attributes);
+        let include_attributes =
+            queries.iter().any(|query| query.include_attributes && query.attribute_names.is_empty());
+        let names = queries.iter().flat_map(|query| &query.attribute_names).filter(|_| !include_attributes);
+        let attribute_names = BTreeSet::from_iter(names).into_iter().cloned().collect();
+        let include_thumbnail = queries.iter().any(|query| query.include_thumbnail);
         let queries = queries.into_iter().enumerate().map(|(i, query)| query.message(&format!("queries[{i}].")));
         let queries = queries.collect::<Result<_, _>>()?;
-        Ok(pb::BatchSearchRequest { queries, include_attributes, ..rest_request.parameters()? })
+        Ok(pb::BatchSearchRequest {
+            queries,
+            include_attributes,
+            attribute_names,
+            include_thumbnail,
+            ..rest_request.parameters()?
+        })
     };
     call.answer_json::<_, pb::BatchSearchResponse>(make).await
 }

@@ -48,7 +48,7 @@ async fn count_stored(
     Ok(pb::CountImagesResponse {
         image_count: counts.iter().map(|count| count.image_count).sum(),
         attributes: attributes.iter().enumerate().map(of).collect(),
-        unknown_attributes: Vec::new(),
+        ..Default::default()
     })
 }
 

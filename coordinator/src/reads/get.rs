@@ -14,6 +14,10 @@ use crate::router::GroupReader;
 use crate::router::moves::{by_group, repeat_if_moved};
 use crate::scatter::retry_budget::RetryBudget;
 
+/// How many images to read at once for an answer that may be full soon: with thumbnails or embeddings, and without.
+pub(crate) const LARGE_AT_ONCE: usize = 100;
+pub(crate) const SMALL_AT_ONCE: usize = 334;
+
 /// A stored image with its values of these fields.
 pub(crate) async fn image(reader: GroupReader<'_>, id: &str, field_ids: &[FieldId]) -> Result<GroupImage, ApiError> {
     images(reader, &[id.to_owned()], field_ids).await?.pop().ok_or_else(|| not_found(id))

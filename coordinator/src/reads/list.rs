@@ -6,11 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
+use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::Schema;
 use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
 use prost::Message;
 
+use super::unknown_attributes::Hints;
 use super::{hidden, pages, unknown_attributes};
 use crate::access::Scope;
 use crate::cluster_map::Collection;
@@ -18,8 +20,8 @@ use crate::context::Context;
 use crate::router::GroupReader;
 use crate::validate::{self, filter};
 
-/// A page ends once its images have this many bytes.
-const PAGE_BYTES: usize = 8 << 20;
+/// Most bytes by which a value grows on its way to the caller, who gets the name of its field instead of the id.
+const NAME_BYTES: usize = 96;
 
 /// A page of images.
 pub(crate) struct Page {
@@ -27,7 +29,7 @@ pub(crate) struct Page {
     pub(crate) collection: Arc<Collection>,
     pub(crate) images: Vec<GroupImage>,
     pub(crate) next_page_token: String,
-    pub(crate) unknown_attributes: Vec<String>,
+    pub(crate) hints: Hints,
 }
 
 /// Checks a request, and reads its page. The images have the values of the `fields` of the page's collection.
@@ -64,7 +66,7 @@ pub(crate) async fn page(
     };
     let (count, reader) =
         (pages::size(request.page_size)?, GroupReader { context, collection: &collection, freshness: &freshness });
-    let request = node::ListGroupRequest {
+    let wanted = node::ListGroupRequest {
         filter: hidden::resolve(reader, filter).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
@@ -73,12 +75,16 @@ pub(crate) async fn page(
         field_ids: fields(collection.schema()),
         ..Default::default()
     };
-    let (images, next) = read(reader, &request).await?;
-    let uid = collection.entry.uid.to_be_bytes();
-    let next_page_token = next.map(|next| pages::write_token(&[&list, &uid[..], &next].concat())).unwrap_or_default();
-    let unmet = request.filter.as_ref().filter(|_| images.is_empty() && next_page_token.is_empty());
-    let unknown_attributes = unknown_attributes::find(reader, unmet.as_slice()).await;
-    Ok(Page { collection, images, next_page_token, unknown_attributes })
+    let (images, next) = read(reader, &wanted).await?;
+    let next_page_token = next.map(|next| token_after(request, &collection, &next)).unwrap_or_default();
+    let unmet = wanted.filter.as_ref().filter(|_| images.is_empty() && next_page_token.is_empty());
+    let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;
+    Ok(Page { collection, images, next_page_token, hints })
+}
+
+/// The token of the page that begins after a sort key. In a list by ids, that is an id.
+pub(crate) fn token_after(request: &pb::ListImagesRequest, collection: &Collection, key: &[u8]) -> String {
+    pages::write_token(&[&hash_of_list(request), &collection.entry.uid.to_be_bytes()[..], key].concat())
 }
 
 /// Gives `take` the images that satisfy a filter, page by page in the order of their ids, for as long as it continues.
@@ -126,10 +132,11 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
     let (mut images, mut last, mut bytes) = (Vec::new(), Bytes::new(), 0);
     for listed in all {
-        if images.len() == count || bytes > PAGE_BYTES || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
+        bytes += listed.image.as_ref().map_or(0, |image| pages::bytes_of(image) + NAME_BYTES * image.values.len());
+        let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());
+        if is_full || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
             return (images, Some(last));
         }
-        bytes += listed.image.as_ref().map_or(0, Message::encoded_len);
         last = listed.sort_key;
         images.extend(listed.image);
     }

@@ -1,6 +1,7 @@
 //! Pages of long lists.
 
 use omma_common::error::ApiError;
+use prost::Message;
 
 use crate::validate;
 
@@ -17,6 +18,24 @@ pub(crate) fn size(asked: i32) -> Result<usize, ApiError> {
             .map(|n| n.min(MAX_PAGE))
             .map_err(|_| ApiError::field("page_size", "must not be negative")),
     }
+}
+
+/// The bytes that an entry takes in an answer.
+pub(crate) fn bytes_of(entry: &impl Message) -> usize {
+    prost::encoding::message::encoded_len(1, entry)
+}
+
+/// Keeps the first entries that fit into `room` bytes, and at least one. Returns whether there were more.
+#[must_use]
+pub(crate) fn cut(entries: &mut Vec<impl Message>, room: usize) -> bool {
+    let (all, mut bytes) = (entries.len(), 0);
+    let fitting = entries.iter().take_while(|entry| {
+        bytes += bytes_of(*entry);
+        bytes <= room
+    });
+    let count = fitting.count().max(1);
+    entries.truncate(count);
+    count < all
 }
 
 /// A page token names the last entry of the page. It is hexadecimal, so that nobody mistakes it for a name.

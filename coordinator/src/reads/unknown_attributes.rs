@@ -1,22 +1,71 @@
-//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelt.
+//! Says why nothing satisfies a filter: it needs an attribute that no image has, which is probably misspelt, or it has a number
+//! in quotes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::duplicates::state::HIDDEN;
-use omma_common::filter::exists;
+use omma_common::filter::{equals, exists};
 use omma_common::schema::FieldView;
+use omma_proto::attributes::{float, integer, string};
 use omma_proto::v1::Filter;
+use omma_proto::v1::attribute_value::Kind;
+use omma_proto::v1::filter::Condition;
 
+use crate::context::Context;
 use crate::reads::count::count;
 use crate::router::GroupReader;
-use crate::validate::filter::attributes;
+use crate::validate::filter::{attributes, leaves};
 
 /// Most attributes that one request looks up.
 const MOST: usize = 16;
 /// The answer is only a hint, so it is not worth a longer wait.
 const PATIENCE: Duration = Duration::from_millis(500);
+
+/// See `SearchResponse.unknown_attributes` and `SearchResponse.mistyped_attributes`.
+pub(crate) struct Hints {
+    pub(crate) unknown: Vec<String>,
+    pub(crate) mistyped: Vec<String>,
+}
+
+/// Why no image satisfies `filters`, as far as that can be found out soon.
+pub(crate) async fn hints(reader: GroupReader<'_>, filters: &[&Filter]) -> Hints {
+    let (unknown, mistyped) = Box::pin(futures::future::join(find(reader, filters), mistyped(reader, filters))).await;
+    Hints { unknown, mistyped }
+}
+
+async fn mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
+    let needed = filters.iter().flat_map(|filter| leaves(filter)).filter(|(_, is_negated)| !is_negated);
+    let (names, others): (Vec<_>, Vec<_>) = needed.filter_map(|(leaf, _)| with_other_type(leaf)).take(MOST).unzip();
+    let reader = GroupReader { context: &hurried(reader.context), ..reader };
+    let counts = join_all(Vec::from_iter(others.into_iter().map(|other| image_count(reader, Some(other))))).await;
+    let found = names.into_iter().zip(counts).filter_map(|(name, count)| (count > Some(0)).then_some(name));
+    BTreeSet::from_iter(found).into_iter().collect()
+}
+
+/// The attribute of a comparison, and the same comparison with a number for a string, or the other way round.
+fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
+    let (name, value) = match condition {
+        Condition::Equals(one) => (&one.attribute, one.value.as_ref()?),
+        Condition::In(list) => (&list.attribute, list.values.first()?),
+        _ => return None,
+    };
+    let other = match value.kind.as_ref()? {
+        Kind::StringValue(text) => match text.parse() {
+            Ok(number) => integer(number),
+            Err(_) => float(text.parse().ok().filter(|number: &f64| number.is_finite())?),
+        },
+        Kind::IntegerValue(number) => string(number.to_string()),
+        Kind::FloatValue(number) => string(number.to_string()),
+        _ => return None,
+    };
+    Some((name.clone(), equals(name, other)))
+}
+
+fn hurried(context: &Context) -> Context {
+    context.with_deadline(context.deadline.within(PATIENCE.min(context.deadline.left() / 2)))
+}
 
 /// The attributes that some of `filters` need and that no image has. Empty if that cannot be found out soon, and in an empty
 /// collection, where each attribute is still to come.
@@ -24,10 +73,8 @@ pub(crate) async fn find(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<St
     let needed: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
     let is_attribute =
         |name: &String| name != HIDDEN && !reader.collection.schema().named(name).is_some_and(FieldView::is_scalar);
-    let (needed, deadline): (Vec<_>, _) =
-        (needed.into_iter().filter(is_attribute).take(MOST).collect(), reader.context.deadline);
-    let context = &reader.context.with_deadline(deadline.within(PATIENCE.min(deadline.left() / 2)));
-    let reader = GroupReader { context, ..reader };
+    let needed = Vec::from_iter(needed.into_iter().filter(is_attribute).take(MOST));
+    let reader = GroupReader { context: &hurried(reader.context), ..reader };
     let counts = join_all(needed.iter().map(|name| image_count(reader, Some(exists(name)))).collect::<Vec<_>>()).await;
     let unknown = needed.iter().zip(counts).filter(|(_, count)| *count == Some(0));
     let unknown: Vec<String> = unknown.map(|(name, _)| name.clone()).collect();

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, not};
-use omma_common::models::SENTENCES_ADVICE;
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::schema::{FieldView, values};
 use omma_common::vector;
@@ -28,13 +27,20 @@ pub(super) struct Encoded<'a> {
     pub(super) field: FieldView<'a>,
     /// See `WeightedField.weight`.
     pub(super) weight: f32,
-    /// Packed. `None` if the query names nothing but colours.
+    /// Packed. `None` if the query names nothing but colours and unknown words.
     pub(super) embedding: Option<Bytes>,
     /// What its scores mean, if that is known.
     pub(super) scale: Option<ScoreScale>,
     /// If the query is one picture, and its hits can be verified: its thumbnail, and its embedding before any projection.
     pub(super) picture: Option<(Bytes, Bytes)>,
     pub(super) notes: Notes,
+}
+
+impl Encoded<'_> {
+    /// The model does not know what is wanted. All red things are no answer to "red Kleid".
+    pub(super) fn is_unknown(&self) -> bool {
+        self.embedding.is_none() && !self.notes.unknown_words.is_empty()
+    }
 }
 
 /// What the encoder has to say besides an embedding.
@@ -90,15 +96,7 @@ impl<'a> TermEncoder<'a> {
                 (sum.map(|sum| vector::to_bytes(&sum)), scale.unwrap_or(calibration.texts), None, notes)
             }
         };
-        if embedding.is_none() && !notes.unknown_words.is_empty() {
-            let words: Vec<_> = notes.unknown_words.iter().map(|word| format!("{word:?}")).collect();
-            let advice = SENTENCES_ADVICE.replace("COLLECTION", &self.reader.collection.entry.name);
-            return Err(ApiError::new(
-                Reason::InvalidArgument,
-                format!("the model does not know {}. {advice}", words.join(", ")),
-            ));
-        }
-        if embedding.is_none() && notes.boost.is_none() {
+        if embedding.is_none() && notes.boost.is_none() && notes.unknown_words.is_empty() {
             return Err(ApiError::field(format!("{path}.terms"), "cancel each other out"));
         }
         Ok(Encoded { field: self.field, weight: self.weight, embedding, scale, picture, notes })

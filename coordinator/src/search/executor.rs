@@ -7,7 +7,9 @@ use std::vec::IntoIter;
 use futures::{StreamExt, TryStreamExt};
 use omma_common::duplicates::stand_ins::{Vacancies, asks_for_hidden};
 use omma_common::error::{ApiError, Reason};
+use omma_common::file_attributes::Attributes;
 use omma_common::ids::{FieldId, GroupId};
+use omma_common::limits::MAX_ATTRIBUTES;
 use omma_common::schema::image::{Parts, scalars};
 use omma_common::schema::{Schema, values};
 use omma_proto::internal::v1::{self as node, GroupHit, GroupHits, GroupQuery};
@@ -15,6 +17,7 @@ use omma_proto::v1 as pb;
 
 use super::Plan;
 use super::merge::Merge;
+use super::page::{Found, PageHit};
 use super::plan::Ranking;
 use crate::context::Context;
 use crate::metrics::PARTIAL;
@@ -22,17 +25,47 @@ use crate::reads::{hidden, unknown_attributes};
 use crate::router::{Answers, GroupReader};
 use crate::scatter::coverage::{accept, coverage, time_for_groups};
 use crate::search::relevance::relevance;
-use crate::validate::filter;
+use crate::validate::{self, filter};
 
 /// Most plans whose stages run at once, for which thumbnails or embeddings are in memory.
 const STAGED_AT_ONCE: usize = 4;
 
 /// What a request asks for besides its queries.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Options {
-    pub(crate) begun: Instant,
+pub(crate) struct Options<'a> {
+    pub(super) begun: Instant,
     pub(crate) allow_partial: bool,
-    pub(crate) include_attributes: bool,
+    include_attributes: bool,
+    /// Empty: all.
+    attribute_names: &'a [String],
+    pub(super) include_thumbnail: bool,
+}
+
+impl<'a> Options<'a> {
+    /// Checks the fields with these names of a request that begins now.
+    pub(crate) fn new(
+        include_attributes: bool,
+        attribute_names: &'a [String],
+        include_thumbnail: bool,
+    ) -> Result<Self, ApiError> {
+        validate::at_most(
+            "attribute_names",
+            ["has", "entries"],
+            attribute_names.len(),
+            "attribute names",
+            MAX_ATTRIBUTES,
+        )?;
+        for (i, name) in attribute_names.iter().enumerate() {
+            validate::attribute_name(&format!("attribute_names[{i}]"), name)?;
+        }
+        let include_attributes = include_attributes || !attribute_names.is_empty();
+        Ok(Self { begun: Instant::now(), allow_partial: false, include_attributes, attribute_names, include_thumbnail })
+    }
+
+    fn chosen(self, mut attributes: Attributes) -> Attributes {
+        attributes.retain(|name, _| self.attribute_names.is_empty() || self.attribute_names.contains(name));
+        attributes
+    }
 }
 
 /// What the groups have said besides their hits.
@@ -51,12 +84,12 @@ struct Report {
     merging: Duration,
 }
 
-/// The response to each plan.
+/// What each plan finds.
 pub(crate) async fn execute(
     reader: GroupReader<'_>,
     plans: &[Plan],
-    options: Options,
-) -> Result<Vec<pb::SearchResponse>, ApiError> {
+    options: Options<'_>,
+) -> Result<Vec<Found>, ApiError> {
     let known = reader.context.coordinator.vacancies.get(reader.collection.entry.uid);
     let (mut rankings, mut report) = retrieve(reader, plans, options, &known.vacancies).await?;
     let concerns_hidden = |plan: &Plan| !plan.include_hidden || plan.query.filter.as_ref().is_some_and(asks_for_hidden);
@@ -93,7 +126,7 @@ async fn run_stages(reader: GroupReader<'_>, plan: &Plan, ranking: &mut Ranking)
 async fn retrieve(
     reader: GroupReader<'_>,
     plans: &[Plan],
-    options: Options,
+    options: Options<'_>,
     vacancies: &Vacancies,
 ) -> Result<(Vec<Ranking>, Report), ApiError> {
     let query = |plan: &Plan| GroupQuery {
@@ -169,10 +202,10 @@ impl Report {
     }
 }
 
-fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> pb::SearchResponse {
+fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> Found {
     let field = |at: u32| schema.get(plan.knn(at)?.field_id);
     let used = Vec::from_iter((0..plan.query.retrievers.len() as u32).filter_map(field));
-    let hit = |GroupHit { id, score, r#box, scores, values, .. }| {
+    let hit = |GroupHit { id, score, r#box, scores, values, collapsed_by }| {
         let (verified, (attributes, file_attributes)) = (ranking.verified.contains(&id), values::own_and_file(&values));
         let relevance = plan.scale.map(|scale| if verified { 1.0 } else { relevance(scale, score) });
         let scores = scores
@@ -180,7 +213,9 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
             .filter(|_| used.len() > 1)
             .filter_map(|(at, score)| Some((field(at)?.name.clone(), score)));
         let (scores, fields) = (scores.collect(), scalars(schema, &values));
-        pb::Hit {
+        let [attributes, file_attributes, fields] =
+            [attributes, file_attributes, fields].map(|all| options.chosen(all));
+        let hit = pb::Hit {
             id,
             score,
             relevance,
@@ -190,8 +225,9 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
             attributes,
             file_attributes,
             fields,
-            seed_id: String::new(),
-        }
+            ..Default::default()
+        };
+        PageHit { hit, collapsed_by }
     };
     let timings = pb::SearchTimings {
         total: options.begun.elapsed().try_into().ok(),
@@ -201,27 +237,30 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
         rerank: ranking.rerank_time.and_then(|took| took.try_into().ok()),
         ..plan.timings
     };
-    pb::SearchResponse {
-        hits: ranking.hits.into_iter().map(hit).collect(),
+    let response = pb::SearchResponse {
         coverage: Some(coverage(report.asked, &report.failures)),
         timings: Some(timings),
         unknown_words: plan.unknown_words.clone(),
-        unknown_attributes: Vec::new(),
         fields: plan.compared().filter_map(|(_, knn)| Some(schema.get(knn.field_id)?.name.clone())).collect(),
         missing_counts: used
             .iter()
             .filter_map(|field| Some((field.name.clone(), *report.missing_counts.get(&field.id)?)))
             .collect(),
-    }
+        ..Default::default()
+    };
+    let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
+    Found { hits: ranking.hits.into_iter().map(hit).collect(), is_full, response }
 }
 
 /// Names the unknown attributes in the filters of those plans that have found nothing.
-async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], responses: &mut [pb::SearchResponse]) {
-    let empty = plans.iter().zip(responses).filter(|(_, response)| response.hits.is_empty());
-    let unmet = Vec::from_iter(empty.filter_map(|(plan, response)| Some((plan.query.filter.as_ref()?, response))));
-    let unknown = unknown_attributes::find(reader, &Vec::from_iter(unmet.iter().map(|(filter, _)| *filter))).await;
+async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], found: &mut [Found]) {
+    let empty = plans.iter().zip(found).filter(|(plan, found)| found.hits.is_empty() && plan.query.shown.is_none());
+    let unmet =
+        Vec::from_iter(empty.filter_map(|(plan, found)| Some((plan.query.filter.as_ref()?, &mut found.response))));
+    let hints = unknown_attributes::hints(reader, &Vec::from_iter(unmet.iter().map(|(filter, _)| *filter))).await;
     for (filter, response) in unmet {
         let needed = filter::attributes(filter, false);
-        response.unknown_attributes = unknown.iter().filter(|name| needed.contains(name.as_str())).cloned().collect();
+        let own = |names: &[String]| names.iter().filter(|name| needed.contains(*name)).cloned().collect();
+        (response.unknown_attributes, response.mistyped_attributes) = (own(&hints.unknown), own(&hints.mistyped));
     }
 }

@@ -25,8 +25,9 @@ pub(super) struct Merge {
 impl Merge {
     pub(super) fn new(query: GroupQuery) -> Self {
         let collapser =
-            Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize));
-        Self { query, ranking: Ranking::default(), collapser, full: Vec::new(), is_complete: false }
+            Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize))
+                .after(query.shown.as_ref());
+        Self { is_complete: query.limit == 0, query, ranking: Ranking::default(), collapser, full: Vec::new() }
     }
 
     pub(super) fn is_complete(&self) -> bool {

@@ -2,11 +2,14 @@
 //!
 //! `planner` makes the plan of a query: it has `choose` pick the fields, `encode` embed the terms for each, and `retrievers` put
 //! them together. `executor` runs plans: it asks the groups, has `merge` join their hits, and runs the `stages`.
+//! `page` makes the answer of what it has found, with the `token` of the next one.
 
 mod choose;
+mod embed;
 mod encode;
 mod executor;
 mod merge;
+mod page;
 mod plan;
 mod planner;
 mod recommend;
@@ -14,10 +17,16 @@ mod relevance;
 mod retrievers;
 mod stages;
 mod terms;
+mod token;
 
+pub(crate) use self::embed::embed;
 pub(crate) use self::executor::{Options, execute};
 pub(crate) use self::plan::Plan;
 pub(crate) use self::planner::plan;
 pub(crate) use self::recommend::recommend;
 pub(crate) use self::relevance::relevance;
 pub(crate) use self::stages::Threshold;
+pub(crate) use self::token::PageToken;
+
+/// Most queries or inputs of one request that are encoded or fetched at once.
+pub(crate) const ENCODED_AT_ONCE: usize = 16;

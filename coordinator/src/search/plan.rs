@@ -17,7 +17,7 @@ pub(crate) struct Plan {
     pub(crate) query: GroupQuery,
     /// They get the merged hits, one after the other.
     pub(super) stages: Vec<Box<dyn Stage>>,
-    /// Most hits in the end.
+    /// Most hits in the end. With 0, no group is asked.
     pub(super) k: usize,
     pub(super) include_hidden: bool,
     /// What its scores mean, if that is known.

@@ -7,6 +7,7 @@ use omma_common::schema::FieldView;
 use omma_proto::internal::v1::{Collapse, GroupQuery};
 use omma_proto::v1 as pb;
 use omma_proto::v1::term::Target;
+use prost::Message;
 
 use super::choose::choose;
 use super::encode::{Encoded, TermEncoder};
@@ -20,6 +21,13 @@ use crate::validate::{self, QueryTerm, filter};
 pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Plan, ApiError> {
     let (limits, at) = (&reader.context.coordinator.limits, |name: &str| format!("{path}.{name}"));
     let filter = filter::read(&at("filter"), query.filter.as_ref())?;
+    if let Some(filter) = &filter {
+        // Its parameters can make it much larger than its message.
+        reader
+            .context
+            .memory
+            .reserve(filter.encoded_len() + filter::listed(filter) * size_of::<pb::AttributeValue>())?;
+    }
     let k = validate::k(&at("k"), query.k, limits)?;
     let min_score = validate::min_score(&at("min_score"), query.min_score)?;
     let min_relevance = validate::min_relevance(&at("min_relevance"), query.min_relevance)?;
@@ -42,6 +50,9 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     let encoded = encode(reader, path, &fields, &terms, with_regions).await?;
 
     let mut plan = retrievers::of(&encoded, with_regions);
+    if encoded.iter().all(Encoded::is_unknown) {
+        return Ok(Plan { unknown_words: plan.unknown_words, timings: plan.timings, ..Plan::default() });
+    }
     let own_image = |term: &QueryTerm| if let Target::ImageId(id) = &term.target { Some(id.clone()) } else { None };
     plan.query = GroupQuery {
         filter,
@@ -84,8 +95,10 @@ async fn encode<'a>(
         Vec::from_iter(fields.iter().map(|&(field, weight)| TermEncoder { reader, field, weight, with_regions }));
     let mut encoded = join_all(Vec::from_iter(encoders.iter().map(|encoder| encoder.encode(path, terms)))).await;
     // A model that knows none of the words is left out, like one that takes no words.
-    if encoded.iter().any(Result::is_ok) {
-        encoded.retain(|one| !one.as_ref().is_err_and(|error| error.reason == Reason::InvalidArgument));
+    if encoded.iter().flatten().any(|one| !one.is_unknown()) {
+        encoded.retain(|one| {
+            !one.as_ref().map_or_else(|error| error.reason == Reason::InvalidArgument, Encoded::is_unknown)
+        });
     }
     encoded.into_iter().collect()
 }

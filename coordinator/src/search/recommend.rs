@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Instant;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_IDS;
-use omma_common::plan;
+use omma_common::limits::{MAX_IDS, MAX_PAGE_BYTES};
+use omma_common::plan::{self, Collapser};
 use omma_common::schema::FieldView;
 use omma_common::vector::{normalise, to_bytes};
 use omma_learn::{Interest, nearest};
 use omma_proto::internal::v1::{Calibration, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
 
+use super::page::{Found, PageHit};
 use super::planner::boxed;
 use super::stages::{Diversify, HubsLast};
 use super::terms::{self, Term};
-use super::{Options, Plan, execute};
+use super::{Options, PageToken, Plan, execute};
 use crate::reads::get;
 use crate::router::GroupReader;
 use crate::search::planner::one_of_each_group;
@@ -37,8 +37,7 @@ pub(crate) async fn recommend(
     reader: GroupReader<'_>,
     request: &pb::RecommendRequest,
 ) -> Result<pb::RecommendResponse, ApiError> {
-    let options =
-        Options { begun: Instant::now(), allow_partial: false, include_attributes: request.include_attributes };
+    let options = Options::new(request.include_attributes, &request.attribute_names, request.include_thumbnail)?;
     check_history(request)?;
     let name = if request.field.is_empty() { &reader.collection.entry.default_field } else { &request.field };
     validate::collection_name("field", name)?;
@@ -46,6 +45,10 @@ pub(crate) async fn recommend(
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
     let (filter, diversity) =
         (filter::read("filter", request.filter.as_ref())?, validate::diversity("diversity", request.diversity)?);
+    let same =
+        pb::Query { filter: filter.clone(), collapse_duplicates: request.collapse_duplicates, ..Default::default() };
+    let token = PageToken::first(&request.collection, reader.collection, &same)
+        .at(&request.page_token, &reader.context.coordinator.limits)?;
 
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let (likes, calibration) = (Arc::new(likes), reader.context.cluster().calibration(field));
@@ -56,6 +59,7 @@ pub(crate) async fn recommend(
             filter: filter.clone(),
             collapse: request.collapse_duplicates.then(one_of_each_group),
             excluded_ids: request.likes.iter().chain(&request.dislikes).cloned().collect(),
+            shown: token.shown.clone(),
             ..plan::single(plan::knn(field.id, to_bytes(&embedding)), 0)
         };
         // Interests may share hits, so each brings more than its share.
@@ -69,8 +73,19 @@ pub(crate) async fn recommend(
     let mut found = Box::pin(execute(reader, &plans, options)).await?;
     let hits = take_turns(&interests, found.iter_mut().map(|answer| std::mem::take(&mut answer.hits)).collect(), k);
     let hits = Box::pin(explained(reader, field, &likes, hits)).await?;
-    let pb::SearchResponse { missing_counts, unknown_attributes, .. } = found.pop().unwrap_or_default();
-    Ok(pb::RecommendResponse { hits, unknown_ids, field: field.name.clone(), missing_counts, unknown_attributes })
+    let found = Found { is_full: hits.len() == k, hits, ..found.pop().unwrap_or_default() };
+    let room = MAX_PAGE_BYTES - unknown_ids.iter().map(String::len).sum::<usize>();
+    let page = found.page(reader, options, token, room).await?;
+    Ok(pb::RecommendResponse {
+        hits: page.hits,
+        unknown_ids,
+        field: field.name.clone(),
+        missing_counts: page.missing_counts,
+        unknown_attributes: page.unknown_attributes,
+        mistyped_attributes: page.mistyped_attributes,
+        next_page_token: page.next_page_token,
+        truncated: page.truncated,
+    })
 }
 
 fn check_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
@@ -146,15 +161,16 @@ fn interests(likes: &Embedded, dislikes: &Embedded, k: usize, calibration: Calib
 }
 
 /// Up to `k` different ones of the hits that were `found` for each interest. Each comes with its interest.
-fn take_turns(interests: &[Interest], found: Vec<Vec<pb::Hit>>, k: usize) -> Vec<(&Interest, pb::Hit)> {
-    let mut seen = HashSet::new();
+fn take_turns(interests: &[Interest], found: Vec<Vec<PageHit>>, k: usize) -> Vec<(&Interest, PageHit)> {
+    let (mut seen, mut groups) = (HashSet::new(), Collapser::new(1));
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
     let (mut left, mut hits): (Vec<_>, _) = (found.into_iter().map(Vec::into_iter).collect(), Vec::new());
     for turn in omma_learn::turns(&weights) {
         if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
             break;
         }
-        hits.extend(left[turn].find(|hit| seen.insert(hit.id.clone())).map(|hit| (&interests[turn], hit)));
+        let is_new = |one: &PageHit| seen.insert(one.hit.id.clone()) && groups.try_admit(one.collapsed_by.as_ref());
+        hits.extend(left[turn].find(is_new).map(|hit| (&interests[turn], hit)));
     }
     hits
 }
@@ -164,16 +180,16 @@ async fn explained(
     reader: GroupReader<'_>,
     field: FieldView<'_>,
     likes: &Arc<Embedded>,
-    hits: Vec<(&Interest, pb::Hit)>,
-) -> Result<Vec<pb::Hit>, ApiError> {
-    let unclear = hits.iter().filter(|(interest, _)| interest.likes.len() > 1).map(|(_, hit)| hit.id.clone());
+    hits: Vec<(&Interest, PageHit)>,
+) -> Result<Vec<PageHit>, ApiError> {
+    let unclear = hits.iter().filter(|(interest, _)| interest.likes.len() > 1).map(|(_, one)| one.hit.id.clone());
     let embeddings: HashMap<_, _> = get::embeddings(reader, field, &Vec::from_iter(unclear)).await?;
     let (likes, hits) =
         (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
-    let explain = move |(own, hit): (Vec<usize>, pb::Hit)| {
+    let explain = move |(own, PageHit { hit, collapsed_by }): (Vec<usize>, PageHit)| {
         let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
         let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);
-        pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }
+        PageHit { hit: pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }, collapsed_by }
     };
     reader.context.compute(move || hits.into_iter().map(explain).collect()).await
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
-use omma_common::filter::parse;
-use omma_common::limits::{MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DEPTH, MAX_FILTER_VALUES};
+use omma_common::filter::{all_of, any_of, not, parse_with};
+use omma_common::limits::{
+    MAX_FILTER_BYTES, MAX_FILTER_CONDITIONS, MAX_FILTER_DEPTH, MAX_FILTER_VALUES, MAX_JOB_FILTER_BYTES,
+};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
@@ -13,43 +15,51 @@ use prost::Message;
 
 use crate::validate;
 
-/// Checks a filter, if there is one, and parses it if it is a text. `field` is its path in the request.
+/// Most parameters of one text.
+const MAX_PARAMETERS: usize = 1000;
+
+/// Checks a filter, if there is one, and parses its texts. `field` is its path in the request.
 pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    let Some(filter) = filter else { return Ok(None) };
-    let Some(Condition::Text(text)) = &filter.condition else {
-        return check(field, filter).map(|()| Some(filter.clone()));
-    };
-    validate::bytes_at_most(field, text.len(), "filter bytes", MAX_FILTER_BYTES)?;
-    if text.trim().is_empty() {
-        return Ok(None);
-    }
-    let parsed = parse(text).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
-    // The path of a condition means nothing in a text.
-    check(field, &parsed).map_err(|error| match error.fields.first() {
-        Some((path, problem)) if path != field => ApiError {
-            metadata: error.metadata.clone(),
-            ..ApiError::field(field, format!("has a part that {problem}"))
-        },
-        _ => error,
-    })?;
-    Ok(Some(parsed))
+    Reader { root: field, most_bytes: MAX_FILTER_BYTES, ..Reader::default() }.whole(filter)
 }
 
-fn check(field: &str, filter: &Filter) -> Result<(), ApiError> {
-    let (bytes, mut conditions) = (filter.encoded_len(), 0);
-    validate::at_most(field, ["is", "bytes large"], bytes, "filter bytes", MAX_FILTER_BYTES)
-        .map_err(|error| error.with("actual", bytes))?;
-    check_part(field, filter, 1, &mut conditions)?;
-    validate::at_most(field, ["has", "conditions"], conditions, "filter conditions", MAX_FILTER_CONDITIONS)
-        .map_err(|error| error.with("actual", conditions))
+/// As [`read`], for a job that changes or deletes images. A part that was left empty by mistake must not widen its work.
+pub(crate) fn read_for_job(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+    Reader { root: field, most_bytes: MAX_JOB_FILTER_BYTES, is_for_job: true, ..Reader::default() }.whole(filter)
+}
+
+/// The conditions of a filter that join no others, each with whether it is negated.
+pub(crate) fn leaves(filter: &Filter) -> Vec<(&Condition, bool)> {
+    match &filter.condition {
+        None => Vec::new(),
+        Some(Condition::Not(part)) => leaves(part).into_iter().map(|(leaf, negated)| (leaf, !negated)).collect(),
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(leaves).collect(),
+        Some(leaf) => vec![(leaf, false)],
+    }
+}
+
+/// The number of values and ids in the lists of a filter that was read.
+pub(crate) fn listed(filter: &Filter) -> usize {
+    let length = |(leaf, _): (&Condition, bool)| match leaf {
+        Condition::In(list) => list.values.len(),
+        Condition::Ids(list) => list.ids.len(),
+        _ => 0,
+    };
+    leaves(filter).into_iter().map(length).sum()
 }
 
 /// The attributes in those conditions that the filter negates, or in the others. Images without an attribute satisfy a
 /// negated condition on it, and no other.
 pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
-    add_negated(filter, !negated, &mut found);
-    found
+    let name = |(leaf, _): (&Condition, bool)| match leaf {
+        Condition::Equals(c) => Some(c.attribute.clone()),
+        Condition::In(c) => Some(c.attribute.clone()),
+        Condition::Range(c) => Some(c.attribute.clone()),
+        Condition::Exists(c) => Some(c.attribute.clone()),
+        Condition::Within(c) => Some(format!("{}.latitude", c.attribute)),
+        Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
+    };
+    leaves(filter).into_iter().filter(|(_, own)| *own == negated).filter_map(name).collect()
 }
 
 /// The first attribute of a filter, negated or not, that `is_it`.
@@ -57,57 +67,137 @@ pub(crate) fn find_attribute(filter: &Filter, is_it: impl Fn(&str) -> bool) -> O
     [false, true].into_iter().flat_map(|negated| attributes(filter, negated)).find(|name| is_it(name))
 }
 
-fn add_negated(filter: &Filter, negated: bool, found: &mut BTreeSet<String>) {
-    let attribute = match &filter.condition {
-        None | Some(Condition::Text(_)) => return,
-        Some(Condition::Not(part)) => return add_negated(part, !negated, found),
-        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
-            return list.filters.iter().for_each(|part| add_negated(part, negated, found));
+/// Reads one filter. It adds up the parts as it goes, so that it stops soon if their texts expand to too much.
+#[derive(Default)]
+struct Reader<'a> {
+    root: &'a str,
+    most_bytes: usize,
+    is_for_job: bool,
+    conditions: usize,
+    values: usize,
+    bytes: usize,
+}
+
+impl Reader<'_> {
+    fn whole(mut self, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+        let Some(filter) = filter else { return Ok(None) };
+        self.check_bytes(filter.encoded_len())?;
+        self.part(self.root, filter, 1)
+    }
+
+    fn check_bytes(&self, bytes: usize) -> Result<(), ApiError> {
+        validate::bytes_at_most(self.root, bytes, "filter bytes", self.most_bytes)
+            .map_err(|error| error.with("actual", bytes))
+    }
+
+    /// `None` if it has nothing but empty texts.
+    fn part(&mut self, field: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
+        if depth > MAX_FILTER_DEPTH {
+            let problem = format!("is deeper than {MAX_FILTER_DEPTH} levels");
+            return Err(ApiError::field(field, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
         }
-        Some(Condition::Equals(c)) => &c.attribute,
-        Some(Condition::In(c)) => &c.attribute,
-        Some(Condition::Range(c)) => &c.attribute,
-        Some(Condition::Exists(c)) => &c.attribute,
-        Some(Condition::Within(c)) => &format!("{}.latitude", c.attribute),
-    };
-    if negated {
-        found.insert(attribute.clone());
+        parameters(field, filter)?;
+        let condition = filter.condition.as_ref().ok_or_else(|| ApiError::field(field, "has no condition"))?;
+        if let Condition::Text(text) = condition
+            && !text.trim().is_empty()
+        {
+            return self.text(field, text, filter, depth);
+        }
+        self.conditions += 1;
+        validate::at_most(
+            self.root,
+            ["has at least", "conditions"],
+            self.conditions,
+            "filter conditions",
+            MAX_FILTER_CONDITIONS,
+        )?;
+        let at = |name: &str| format!("{field}.{name}");
+        let empty =
+            |name: &str| ApiError::field(at(name), "has an empty text, which may only stand alone or in all_of");
+        match condition {
+            Condition::Text(_) => return self.check_filled(field, depth == 1).map(|()| None),
+            Condition::AllOf(list) => {
+                let parts = Vec::from_iter(self.parts(&at("all_of"), &list.filters, depth)?.into_iter().flatten());
+                return Ok((!parts.is_empty()).then(|| all_of(parts)));
+            }
+            Condition::AnyOf(list) => {
+                let parts: Option<Vec<_>> = self.parts(&at("any_of"), &list.filters, depth)?.into_iter().collect();
+                return Ok(Some(any_of(parts.ok_or_else(|| empty("any_of"))?)));
+            }
+            Condition::Not(part) => {
+                return Ok(Some(not(self.part(&at("not"), part, depth + 1)?.ok_or_else(|| empty("not"))?)));
+            }
+            Condition::Equals(c) => {
+                attribute(&at("equals"), &c.attribute)?;
+                value(&at("equals.value"), c.value.as_ref())?;
+            }
+            Condition::In(c) => {
+                attribute(&at("in"), &c.attribute)?;
+                self.list(&at("in.values"), &c.values, |field, one| value(field, Some(one)))?;
+            }
+            Condition::Ids(c) => self.list(&at("ids.ids"), &c.ids, |field, id| validate::image_id(field, id))?,
+            Condition::Range(c) => range(&at("range"), c)?,
+            Condition::Exists(c) => attribute(&at("exists"), &c.attribute)?,
+            Condition::Within(c) => circle(&at("within"), c)?,
+        }
+        self.bytes += filter.encoded_len();
+        self.check_bytes(self.bytes).map(|()| Some(filter.clone()))
+    }
+
+    fn parts(&mut self, field: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
+        validate::count(&format!("{field}.filters"), filters.len(), "filter conditions", MAX_FILTER_CONDITIONS)?;
+        filters
+            .iter()
+            .enumerate()
+            .map(|(i, part)| self.part(&format!("{field}.filters[{i}]"), part, depth + 1))
+            .collect()
+    }
+
+    fn text(&mut self, field: &str, text: &str, given: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
+        let parsed =
+            parse_with(text, given).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
+        // The path of a condition means nothing in a text.
+        self.part(field, &parsed, depth).map_err(|error| match error.fields.first() {
+            Some((path, problem)) if path.len() > field.len() => ApiError {
+                metadata: error.metadata.clone(),
+                ..ApiError::field(field, format!("has a part that {problem}"))
+            },
+            _ => error,
+        })
+    }
+
+    fn list<T>(
+        &mut self,
+        field: &str,
+        entries: &[T],
+        check: impl Fn(&str, &T) -> Result<(), ApiError>,
+    ) -> Result<(), ApiError> {
+        self.values += entries.len();
+        validate::at_most(field, ["brings the filter to", "values"], self.values, "filter values", MAX_FILTER_VALUES)?;
+        self.check_filled(field, !entries.is_empty())?;
+        let wrong = entries.iter().position(|entry| check(field, entry).is_err());
+        wrong.map_or(Ok(()), |i| check(&format!("{field}[{i}]"), &entries[i]))
+    }
+
+    fn check_filled(&self, field: &str, is_filled: bool) -> Result<(), ApiError> {
+        match is_filled || !self.is_for_job {
+            true => Ok(()),
+            false => Err(ApiError::field(field, "is empty, which a job takes for a mistake: leave the condition out")),
+        }
     }
 }
 
-fn check_part(field: &str, filter: &Filter, depth: usize, conditions: &mut usize) -> Result<(), ApiError> {
-    if depth > MAX_FILTER_DEPTH {
-        let problem = format!("is deeper than {MAX_FILTER_DEPTH} levels");
-        return Err(ApiError::field(field, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
+/// Their values are checked where they are used.
+fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
+    let count = filter.parameters.len() + filter.list_parameters.len();
+    validate::at_most(field, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
+    let listed = filter.list_parameters.values().map(|list| list.values.len()).sum();
+    validate::at_most(field, ["has", "values in its parameters"], listed, "filter values", MAX_FILTER_VALUES)?;
+    match filter.condition {
+        Some(Condition::Text(_)) => Ok(()),
+        _ if count == 0 => Ok(()),
+        _ => Err(ApiError::field(field, "has parameters, but no text: put them beside the text that names them")),
     }
-    *conditions += 1;
-    match &filter.condition {
-        None => Err(ApiError::field(field, "has no condition")),
-        Some(Condition::Text(_)) => Err(ApiError::field(field, "is a text, which can only be a whole filter")),
-        Some(Condition::Equals(c)) => {
-            let field = format!("{field}.equals");
-            attribute(&field, &c.attribute)?;
-            value(&format!("{field}.value"), c.value.as_ref())
-        }
-        Some(Condition::In(c)) => {
-            let field = format!("{field}.in");
-            attribute(&field, &c.attribute)?;
-            validate::count(&format!("{field}.values"), c.values.len(), "filter values", MAX_FILTER_VALUES)?;
-            c.values.iter().enumerate().try_for_each(|(i, v)| value(&format!("{field}.values[{i}]"), Some(v)))
-        }
-        Some(Condition::Range(c)) => range(&format!("{field}.range"), c),
-        Some(Condition::Exists(c)) => attribute(&format!("{field}.exists"), &c.attribute),
-        Some(Condition::Within(c)) => circle(&format!("{field}.within"), c),
-        Some(Condition::AllOf(list)) => check_list(&format!("{field}.all_of"), &list.filters, depth, conditions),
-        Some(Condition::AnyOf(list)) => check_list(&format!("{field}.any_of"), &list.filters, depth, conditions),
-        Some(Condition::Not(part)) => check_part(&format!("{field}.not"), part, depth + 1, conditions),
-    }
-}
-
-fn check_list(field: &str, filters: &[Filter], depth: usize, conditions: &mut usize) -> Result<(), ApiError> {
-    validate::count(&format!("{field}.filters"), filters.len(), "filter conditions", MAX_FILTER_CONDITIONS)?;
-    let mut parts = filters.iter().enumerate();
-    parts.try_for_each(|(i, part)| check_part(&format!("{field}.filters[{i}]"), part, depth + 1, conditions))
 }
 
 fn attribute(field: &str, name: &str) -> Result<(), ApiError> {
@@ -165,94 +255,4 @@ fn range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use omma_proto::v1::{EqualsCondition, ExistsCondition, FilterList, InCondition, StringList};
-
-    use super::*;
-
-    fn of(condition: Condition) -> Filter {
-        Filter { condition: Some(condition) }
-    }
-
-    fn exists(name: &str) -> Filter {
-        of(Condition::Exists(ExistsCondition { attribute: name.into() }))
-    }
-
-    fn kind(kind: Kind) -> AttributeValue {
-        AttributeValue { kind: Some(kind) }
-    }
-
-    fn time(seconds: i64) -> AttributeValue {
-        kind(Kind::TimestampValue(prost_types::Timestamp { seconds, nanos: 0 }))
-    }
-
-    fn equals(value: Option<AttributeValue>) -> Filter {
-        of(Condition::Equals(EqualsCondition { attribute: "a".into(), value }))
-    }
-
-    fn is_in(count: usize) -> Filter {
-        let values = (0..count).map(|i| kind(Kind::IntegerValue(i as i64))).collect();
-        of(Condition::In(InCondition { attribute: "a".into(), values }))
-    }
-
-    fn range(lower: Option<AttributeValue>, upper: Option<AttributeValue>) -> Filter {
-        of(Condition::Range(RangeCondition {
-            attribute: "a".into(),
-            lower: lower.map(Lower::AtLeast),
-            upper: upper.map(Upper::LessThan),
-        }))
-    }
-
-    fn all_of(filters: Vec<Filter>) -> Filter {
-        of(Condition::AllOf(FilterList { filters }))
-    }
-
-    fn nested(levels: usize) -> Filter {
-        (1..levels).fold(exists("a"), |inner, _| of(Condition::Not(Box::new(inner))))
-    }
-
-    #[test]
-    fn filters_within_the_limits_are_accepted() {
-        let (int, float) = (Some(kind(Kind::IntegerValue(1))), Some(kind(Kind::FloatValue(2.5))));
-        for good in [
-            exists("a"),
-            equals(Some(kind(Kind::StringValue(String::new())))),
-            is_in(MAX_FILTER_VALUES),
-            range(int.clone(), float),
-            range(Some(time(1)), Some(time(0))),
-            range(None, int),
-            nested(MAX_FILTER_DEPTH),
-            all_of(vec![exists("a"); MAX_FILTER_CONDITIONS - 1]),
-        ] {
-            read("query.filter", Some(&good)).unwrap();
-        }
-    }
-
-    #[test]
-    fn problems_are_told_with_their_places() {
-        let int = || Some(kind(Kind::IntegerValue(1)));
-        let list = Some(kind(Kind::StringListValue(StringList::default())));
-        for (bad, field) in [
-            (Filter::default(), ""),
-            (exists(""), ".exists.attribute"),
-            (equals(None), ".equals.value"),
-            (equals(Some(AttributeValue::default())), ".equals.value"),
-            (equals(list), ".equals.value"),
-            (equals(Some(kind(Kind::FloatValue(f64::NAN)))), ".equals.value"),
-            (is_in(0), ".in.values"),
-            (is_in(MAX_FILTER_VALUES + 1), ".in.values"),
-            (range(None, None), ".range"),
-            (range(int(), Some(time(1))), ".range"),
-            (range(Some(kind(Kind::BoolValue(true))), None), ".range.at_least"),
-            (range(None, Some(kind(Kind::StringValue("x".into())))), ".range.less_than"),
-            (all_of(vec![]), ".all_of.filters"),
-            (all_of(vec![exists("a"), exists("\n")]), ".all_of.filters[1].exists.attribute"),
-            (nested(MAX_FILTER_DEPTH + 1), &".not".repeat(MAX_FILTER_DEPTH)),
-            (all_of(vec![exists("a"); MAX_FILTER_CONDITIONS]), ""),
-            (equals(Some(kind(Kind::StringValue("x".repeat(MAX_FILTER_BYTES))))), ""),
-        ] {
-            let error = read("query.filter", Some(&bad)).unwrap_err();
-            assert_eq!(error.fields[0].0, format!("query.filter{field}"), "{error}");
-        }
-    }
-}
+mod tests;

@@ -122,6 +122,9 @@ pub(crate) fn part_count(request: &dyn Any, limits: &Limits) -> Result<(), ApiEr
     if let Some(batch) = request.downcast_ref::<pb::BatchSearchRequest>() {
         return query_count(batch.queries.len(), limits);
     }
+    if let Some(embed) = request.downcast_ref::<pb::EmbedRequest>() {
+        return count("inputs", embed.inputs.len(), "max-queries", limits.max_queries);
+    }
     if let Some(put) = request.downcast_ref::<pb::PutImagesRequest>() {
         return image_count(&put.images, limits);
     }

@@ -66,7 +66,7 @@ fn image(id: &str, written: &Written) -> NewImage {
 }
 
 fn of(condition: Condition) -> Filter {
-    Filter { condition: Some(condition) }
+    Filter::from(condition)
 }
 
 fn equals(attribute: &str, value: AttributeValue) -> Filter {

@@ -39,7 +39,7 @@ fn image(id: &str, (product, price): (i64, f64), rng: &mut StdRng) -> NewImage {
 
 fn cheap() -> Filter {
     let upper = Some(range_condition::Upper::LessThan(value(Kind::IntegerValue(5))));
-    Filter { condition: Some(Condition::Range(RangeCondition { attribute: "price".into(), lower: None, upper })) }
+    Filter::from(Condition::Range(RangeCondition { attribute: "price".into(), lower: None, upper }))
 }
 
 async fn listed(client: &Client, request: ListImagesRequest) -> Result<Vec<String>> {
@@ -183,8 +183,8 @@ async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
 
 async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
     let misspelt = Condition::Exists(ExistsCondition { attribute: "prise".into() });
-    let misspelt = Condition::Not(Box::new(Filter { condition: Some(misspelt) }));
-    let filter = Some(Filter { condition: Some(misspelt) });
+    let misspelt = Condition::Not(Box::new(Filter::from(misspelt)));
+    let filter = Some(Filter::from(misspelt));
     let request = DeleteMatchingImagesRequest { collection: COLLECTION.into(), filter, ..Default::default() };
     let refused = client.images().delete_matching_images(request).await;
     ensure!(refused.is_err_and(|error| error.message().contains("prise")), "a misspelt name deletes nothing");

@@ -49,6 +49,7 @@ mod relevance;
 mod renewal;
 mod repeated_writes;
 mod rest;
+mod result_pages;
 mod rolling_restart;
 mod seams;
 mod security;

@@ -166,16 +166,13 @@ async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     Ok(())
 }
 
-/// Checks that unknown words lead to the command that helps, whether the search is refused or goes on without them.
+/// Checks that unknown words lead to the command that helps, whether the search finds nothing or goes on without them.
 async fn unknown_words(browser: &mut Browser, port: u16) -> Result<()> {
     const ADD_MODEL: &str = "omma collection add-model pictures siglip2";
-    for (text, place) in [("a+quokka+and+a+cat", "#notice"), ("Hund", "#text-error")] {
+    for text in ["a+quokka+and+a+cat", "Hund"] {
         browser.open(&format!("http://127.0.0.1:{port}/?collection=pictures&text={text}")).await?;
-        let command =
-            browser.wait(&format!("document.querySelector('{place}:not([hidden]) code').textContent")).await?;
+        let command = browser.wait("document.querySelector('#notice:not([hidden]) code').textContent").await?;
         ensure!(command.as_str().is_some_and(|command| command.starts_with(ADD_MODEL)), "{text}: {command}");
     }
-    // Chromium logs the refusal.
-    browser.problems.retain(|problem| !problem.contains("status of 400"));
     Ok(())
 }

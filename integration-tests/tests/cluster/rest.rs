@@ -1,6 +1,7 @@
 //! Tests the REST API of `omma serve` with requests like those of curl and the web page.
 
 mod models;
+mod result_pages;
 
 use std::time::Duration;
 
@@ -213,6 +214,7 @@ async fn write_and_search(rest: &Rest) -> Result<()> {
     ensure!(all["images"].as_array().map(Vec::len) == Some(1) && all["images"][0]["id"] == "<script>", "{all}");
     ensure!(all["images"][0]["thumbnail"].as_str().is_some_and(|jpeg| jpeg.starts_with("/9j/")), "{all}");
 
+    result_pages::check(rest, PICTURES).await?;
     words_and_filters(rest, PICTURES).await?;
     colours(rest, PICTURES).await?;
     let gone = rest.json(200, Method::DELETE, &format!("{PICTURES}/images/%3Cscript%3E"), Value::Null).await?;

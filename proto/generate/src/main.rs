@@ -26,6 +26,7 @@ fn main() -> Result<()> {
         ".omma.v1.AttributesValue",
         ".omma.v1.BackupValue",
         ".omma.v1.CreateSubscriptionRequest.picture",
+        ".omma.v1.EmbedInput.picture",
         ".omma.v1.EmbeddingsValue",
         ".omma.v1.NewImage.picture",
         ".omma.v1.PartEmbedding",

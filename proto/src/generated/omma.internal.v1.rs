@@ -27,6 +27,9 @@ pub struct GroupQuery {
     /// Most candidates that are read to choose among equal scores by id. Absent: 10,000.
     #[prost(uint32, optional, tag = "9")]
     pub max_ties: ::core::option::Option<u32>,
+    /// Absent for a first page.
+    #[prost(message, optional, tag = "10")]
+    pub shown: ::core::option::Option<Shown>,
 }
 impl ::prost::Name for GroupQuery {
     const NAME: &'static str = "GroupQuery";
@@ -36,6 +39,26 @@ impl ::prost::Name for GroupQuery {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.internal.v1.GroupQuery".into()
+    }
+}
+/// What the earlier pages of a search had, as fingerprints of 6 bytes each.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Shown {
+    /// Of the ids of their hits, which are no hits again.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub ids: ::prost::bytes::Bytes,
+    /// Of the values by which they were collapsed, once for each hit.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub values: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for Shown {
+    const NAME: &'static str = "Shown";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.Shown".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.Shown".into()
     }
 }
 /// Finds images, and scores them in a way that does not depend on their shard group.

@@ -272,7 +272,8 @@ impl Consistency {
         }
     }
 }
-/// Selects images by their attributes. At most 8 levels deep, with 64 conditions and 64 KiB in total.
+/// Selects images by their attributes and ids. At most 8 levels deep, with 64 conditions, 10,000 values or ids in its lists, and
+/// 512 KiB in total. A parameter counts each time that it is used. The filter of a job may have 64 KiB, and no empty list or text.
 ///
 /// Values are compared by type. Strings, bools and timestamps only compare with values of the same type. Integers and
 /// floats compare with each other by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal
@@ -280,7 +281,20 @@ impl Consistency {
 /// that does not compare with the value, no comparison holds, and so its negation holds.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Filter {
-    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    /// The value of each $name in this message's own text, without the "$": ASCII letters, digits and "_".
+    /// A value is never read as a filter, so it needs no quotes.
+    #[prost(btree_map = "string, message", tag = "11")]
+    pub parameters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AttributeValue,
+    >,
+    /// The same for the lists of "in $name". A list of strings may also be among the parameters.
+    #[prost(btree_map = "string, message", tag = "12")]
+    pub list_parameters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ValueList,
+    >,
+    #[prost(oneof = "filter::Condition", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub condition: ::core::option::Option<filter::Condition>,
 }
 /// Nested message and enum types in `Filter`.
@@ -304,12 +318,15 @@ pub mod filter {
         /// The filter does not hold.
         #[prost(message, tag = "7")]
         Not(::prost::alloc::boxed::Box<super::Filter>),
-        /// A whole filter as text, such as "colour = 'red' and price < 10"; not a part of another one. It has =, !=, <, <=, >,
-        /// >=, between, in (…), exists(…), within … km of (…), and, or, not and parentheses. An empty text is no filter.
+        /// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
+        /// exists(…), within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
+        /// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
         #[prost(string, tag = "8")]
         Text(::prost::alloc::string::String),
         #[prost(message, tag = "9")]
         Within(super::WithinCondition),
+        #[prost(message, tag = "10")]
+        Ids(super::IdCondition),
     }
 }
 impl ::prost::Name for Filter {
@@ -320,6 +337,38 @@ impl ::prost::Name for Filter {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.Filter".into()
+    }
+}
+/// Values of any type except lists of strings. It may be empty.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueList {
+    #[prost(message, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<AttributeValue>,
+}
+impl ::prost::Name for ValueList {
+    const NAME: &'static str = "ValueList";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.ValueList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.ValueList".into()
+    }
+}
+/// The image has one of these ids. Without any, no image does.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IdCondition {
+    #[prost(string, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for IdCondition {
+    const NAME: &'static str = "IdCondition";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.IdCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.IdCondition".into()
     }
 }
 /// 1 to 64 filters.
@@ -362,7 +411,7 @@ impl ::prost::Name for EqualsCondition {
 pub struct InCondition {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// 1 to 256 values of any type except lists of strings.
+    /// Of any type except lists of strings. Without any, the condition holds for no image.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<AttributeValue>,
 }
@@ -626,6 +675,9 @@ impl ::prost::Name for CreateSubscriptionResponse {
 pub struct ListSubscriptionsRequest {
     #[prost(string, tag = "1")]
     pub collection: ::prost::alloc::string::String,
+    /// next_page_token of the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ListSubscriptionsRequest {
     const NAME: &'static str = "ListSubscriptionsRequest";
@@ -643,6 +695,9 @@ impl ::prost::Name for ListSubscriptionsRequest {
 pub struct ListSubscriptionsResponse {
     #[prost(message, repeated, tag = "1")]
     pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
+    /// Empty after the last page. A page has as many as fit into 4 MiB, which mostly are all.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ListSubscriptionsResponse {
     const NAME: &'static str = "ListSubscriptionsResponse";
@@ -7332,6 +7387,9 @@ pub struct BatchGetImagesResponse {
     /// In the order of the request, without those that do not exist.
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<Image>,
+    /// The last ids of the request, if the answer had no room for their images. They may well exist: ask for them again.
+    #[prost(string, repeated, tag = "2")]
+    pub remaining_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for BatchGetImagesResponse {
     const NAME: &'static str = "BatchGetImagesResponse";
@@ -7482,6 +7540,10 @@ pub struct ListImagesResponse {
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See SearchResponse.mistyped_attributes.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for ListImagesResponse {
     const NAME: &'static str = "ListImagesResponse";
@@ -7541,6 +7603,10 @@ pub struct CountImagesResponse {
     #[prost(string, repeated, tag = "3")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See SearchResponse.mistyped_attributes.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for CountImagesResponse {
     const NAME: &'static str = "CountImagesResponse";
@@ -7562,7 +7628,8 @@ pub struct AttributeCounts {
     /// Most frequent first.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<ValueCount>,
-    /// There are more values. If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+    /// There are more values than were asked for, or than fit into the answer.
+    /// If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
     #[prost(bool, tag = "3")]
     pub truncated: bool,
 }
@@ -7918,7 +7985,7 @@ pub mod image_service_client {
                 .insert(GrpcMethod::new("omma.v1.ImageService", "GetImage"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns up to 1000 images. Omits those that do not exist.
+        /// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
         pub async fn batch_get_images(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchGetImagesRequest>,
@@ -8112,7 +8179,7 @@ pub mod image_service_server {
             tonic::Response<super::GetImageResponse>,
             tonic::Status,
         >;
-        /// Returns up to 1000 images. Omits those that do not exist.
+        /// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
         async fn batch_get_images(
             &self,
             request: tonic::Request<super::BatchGetImagesRequest>,
@@ -11457,7 +11524,7 @@ pub struct Query {
     /// of the same weight. Use it for "more like these, less like those".
     #[prost(message, repeated, tag = "8")]
     pub terms: ::prost::alloc::vec::Vec<Term>,
-    /// Number of hits: 1 to 1000; 0 means 10.
+    /// Number of hits of a page: 1 to 1000; 0 means 10.
     #[prost(uint32, tag = "4")]
     pub k: u32,
     /// Leave out hits with a lower score: -1 to 1.
@@ -11630,8 +11697,21 @@ pub struct SearchRequest {
     /// Accept an answer that lacks some shard groups. Otherwise such an answer is an error: UNAVAILABLE.
     #[prost(bool, tag = "5")]
     pub allow_partial: bool,
+    /// The hits bring all their attributes, unless attribute_names chooses some.
     #[prost(bool, tag = "6")]
     pub include_attributes: bool,
+    /// The hits bring only these of their attributes, file_attributes and fields: up to 64. It needs no include_attributes.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
+    /// next_page_token of the previous page, which may be a result of BatchSearch. The collection and the query must be the same,
+    /// except for k and accuracy. The page has the best images that no earlier page had, so none is repeated or passed over.
+    /// group_by and collapse_duplicates hold across all pages; diversity and verification order each page. All pages are of the
+    /// collection that had the alias for the first one. A page must begin within the first 10,000 hits: INVALID_ARGUMENT otherwise.
+    #[prost(string, tag = "9")]
+    pub page_token: ::prost::alloc::string::String,
 }
 impl ::prost::Name for SearchRequest {
     const NAME: &'static str = "SearchRequest";
@@ -11656,7 +11736,7 @@ pub struct SearchResponse {
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timings: ::core::option::Option<SearchTimings>,
-    /// Words of the query that the model does not know. They were ignored.
+    /// Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits.
     #[prost(string, repeated, tag = "4")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
@@ -11674,6 +11754,18 @@ pub struct SearchResponse {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
+    /// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+    #[prost(string, tag = "8")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
+    #[prost(bool, tag = "9")]
+    pub truncated: bool,
+    /// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
+    /// Only set if no image satisfies the filter.
+    #[prost(string, repeated, tag = "10")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for SearchResponse {
     const NAME: &'static str = "SearchResponse";
@@ -11741,6 +11833,11 @@ pub struct Hit {
         ::prost::alloc::string::String,
         f32,
     >,
+    /// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
+    #[prost(bytes = "vec", tag = "11")]
+    #[serde(with = "crate::json::Base64")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub thumbnail: ::prost::alloc::vec::Vec<u8>,
 }
 impl ::prost::Name for Hit {
     const NAME: &'static str = "Hit";
@@ -11825,6 +11922,12 @@ pub struct BatchSearchRequest {
     pub allow_partial: bool,
     #[prost(bool, tag = "6")]
     pub include_attributes: bool,
+    /// See SearchRequest.attribute_names.
+    #[prost(string, repeated, tag = "7")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "8")]
+    pub include_thumbnail: bool,
 }
 impl ::prost::Name for BatchSearchRequest {
     const NAME: &'static str = "BatchSearchRequest";
@@ -11903,7 +12006,7 @@ pub struct RecommendRequest {
     /// See Query.diversity. It applies within each interest.
     #[prost(float, optional, tag = "7")]
     pub diversity: ::core::option::Option<f32>,
-    /// See Query.collapse_duplicates. It applies within each interest.
+    /// See Query.collapse_duplicates.
     #[prost(bool, tag = "8")]
     pub collapse_duplicates: bool,
     #[prost(enumeration = "Consistency", tag = "9")]
@@ -11914,6 +12017,15 @@ pub struct RecommendRequest {
     pub session_tokens: ::prost::alloc::vec::Vec<SessionToken>,
     #[prost(bool, tag = "11")]
     pub include_attributes: bool,
+    /// See SearchRequest.attribute_names.
+    #[prost(string, repeated, tag = "12")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub attribute_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "13")]
+    pub include_thumbnail: bool,
+    /// See SearchRequest.page_token. The likes and dislikes may change from page to page.
+    #[prost(string, tag = "14")]
+    pub page_token: ::prost::alloc::string::String,
 }
 impl ::prost::Name for RecommendRequest {
     const NAME: &'static str = "RecommendRequest";
@@ -11949,6 +12061,16 @@ pub struct RecommendResponse {
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub unknown_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// See SearchResponse.next_page_token.
+    #[prost(string, tag = "6")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// See SearchResponse.truncated.
+    #[prost(bool, tag = "7")]
+    pub truncated: bool,
+    /// See SearchResponse.mistyped_attributes.
+    #[prost(string, repeated, tag = "8")]
+    #[serde(default, skip_serializing_if = "crate::json::is_default")]
+    pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for RecommendResponse {
     const NAME: &'static str = "RecommendResponse";
@@ -11958,6 +12080,102 @@ impl ::prost::Name for RecommendResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.RecommendResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedRequest {
+    #[prost(string, tag = "1")]
+    pub collection: ::prost::alloc::string::String,
+    /// 1 to 64.
+    #[prost(message, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json::list")]
+    pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
+    /// The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+    #[prost(string, tag = "3")]
+    pub field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedRequest {
+    const NAME: &'static str = "EmbedRequest";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedRequest".into()
+    }
+}
+/// Either a picture or a text.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmbedInput {
+    /// See NewImage.picture.
+    #[prost(bytes = "bytes", tag = "1")]
+    #[serde(with = "crate::json::Base64")]
+    pub picture: ::prost::bytes::Bytes,
+    /// See Query.text.
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedInput {
+    const NAME: &'static str = "EmbedInput";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedInput".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedInput".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedResponse {
+    /// In the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<EmbedResult>,
+    /// Name of the field. Only embeddings of the same field can be compared.
+    #[prost(string, tag = "2")]
+    pub field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EmbedResponse {
+    const NAME: &'static str = "EmbedResponse";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedResponse".into()
+    }
+}
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmbedResult {
+    /// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out.
+    #[prost(message, optional, tag = "1")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub embedding: ::core::option::Option<Embedding>,
+    /// See SearchResponse.unknown_words.
+    #[prost(string, repeated, tag = "2")]
+    pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(with = "crate::json::Failure")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: ::core::option::Option<::tonic_types::Status>,
+}
+impl ::prost::Name for EmbedResult {
+    const NAME: &'static str = "EmbedResult";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EmbedResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EmbedResult".into()
     }
 }
 /// Generated client implementations.
@@ -12053,7 +12271,7 @@ pub mod search_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Answers one query.
+        /// Answers one query with a page of hits.
         pub async fn search(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchRequest>,
@@ -12075,7 +12293,8 @@ pub mod search_service_client {
                 .insert(GrpcMethod::new("omma.v1.SearchService", "Search"));
             self.inner.unary(req, path, codec).await
         }
-        /// Answers up to 64 queries. Each has its own outcome.
+        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
+        /// send each of them to Search.
         pub async fn batch_search(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchSearchRequest>,
@@ -12126,6 +12345,28 @@ pub mod search_service_client {
                 .insert(GrpcMethod::new("omma.v1.SearchService", "Recommend"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+        pub async fn embed(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EmbedRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.v1.SearchService/Embed",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.v1.SearchService", "Embed"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12142,12 +12383,13 @@ pub mod search_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with SearchServiceServer.
     #[async_trait]
     pub trait SearchService: std::marker::Send + std::marker::Sync + 'static {
-        /// Answers one query.
+        /// Answers one query with a page of hits.
         async fn search(
             &self,
             request: tonic::Request<super::SearchRequest>,
         ) -> std::result::Result<tonic::Response<super::SearchResponse>, tonic::Status>;
-        /// Answers up to 64 queries. Each has its own outcome.
+        /// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
+        /// send each of them to Search.
         async fn batch_search(
             &self,
             request: tonic::Request<super::BatchSearchRequest>,
@@ -12164,6 +12406,11 @@ pub mod search_service_server {
             tonic::Response<super::RecommendResponse>,
             tonic::Status,
         >;
+        /// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+        async fn embed(
+            &self,
+            request: tonic::Request<super::EmbedRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmbedResponse>, tonic::Status>;
     }
     /// Finds the images that look most like a picture, or match words.
     #[derive(Debug)]
@@ -12362,6 +12609,50 @@ pub mod search_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecommendSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.v1.SearchService/Embed" => {
+                    #[allow(non_camel_case_types)]
+                    struct EmbedSvc<T: SearchService>(pub Arc<T>);
+                    impl<
+                        T: SearchService,
+                    > tonic::server::UnaryService<super::EmbedRequest> for EmbedSvc<T> {
+                        type Response = super::EmbedResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EmbedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as SearchService>::embed(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EmbedSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -60,7 +60,8 @@ impl<'de> Deserialize<'de> for AttributeValue {
     }
 }
 
-struct AttributeVisitor;
+#[derive(Clone, Copy)]
+pub(super) struct AttributeVisitor;
 
 impl<'de> Visitor<'de> for AttributeVisitor {
     type Value = AttributeValue;

@@ -6,6 +6,7 @@
 mod attribute;
 mod bounded;
 mod failure;
+mod filter;
 mod scalars;
 
 use std::collections::BTreeMap;
@@ -18,8 +19,7 @@ use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::v1::filter::Condition;
-use crate::v1::{AttributeCounts, Embedding, Filter, SessionToken};
+use crate::v1::{AttributeCounts, Embedding, SessionToken};
 
 /// Gives a type a schema, which documents have in place.
 macro_rules! schema {
@@ -56,23 +56,6 @@ impl Serialize for Embedding {
 impl<'de> Deserialize<'de> for Embedding {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         Ok(Self { values: Vec::deserialize(from)? })
-    }
-}
-
-schema!(Filter, { "type": "string", "examples": ["colour = 'red' and price < 10"] });
-
-impl Serialize for Filter {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match &self.condition {
-            Some(Condition::Text(text)) => to.serialize_str(text),
-            _ => to.serialize_str("(not given as a text)"),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for Filter {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Ok(Self { condition: Some(Condition::Text(String::deserialize(from)?)) })
     }
 }
 

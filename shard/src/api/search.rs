@@ -88,8 +88,11 @@ impl GroupRead {
         self.node.recall.offer(&self.state, || {
             let has_excluded = self.state.has_attribute(uid, HIDDEN)
                 || expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
-            let is_plain =
-                query.filter.is_none() && query.collapse.is_none() && query.excluded_ids.is_empty() && !has_excluded;
+            let is_plain = query.filter.is_none()
+                && query.collapse.is_none()
+                && query.excluded_ids.is_empty()
+                && query.shown.is_none()
+                && !has_excluded;
             // While slots move, the exact search would include images of other groups.
             let embedding =
                 vector::from_bytes(&knn.embedding).ok().filter(|_| is_plain && self.state.slot_move().0.is_none())?;

@@ -110,7 +110,7 @@ impl Evaluation {
             if let Some(condition) = own.as_ref().or(self.condition.as_deref()) {
                 // An absent image has the same versions as one without attributes, so it needs the same verdict.
                 let attributes = old.as_ref().map(|old| values::filterable(&schema, &old.values)).unwrap_or_default();
-                record.fails_condition = !matches(condition, &attributes);
+                record.fails_condition = !matches(condition, &record.id, &attributes);
             }
             if record.fails_condition || self.watchlist.is_empty() {
                 continue;
@@ -120,8 +120,9 @@ impl Evaluation {
                 Some(update) => live.and_then(|old| updated(old, update, put.limits.unwrap_or_default()).ok()),
                 None => successor(&schema, live, record).map(|next| next.values),
             };
-            record.matches =
-                next.map(|next| self.watchlist.matches((&self.header).into(), &schema, &next)).unwrap_or_default();
+            record.matches = next
+                .map(|next| self.watchlist.matches((&self.header).into(), &schema, &record.id, &next))
+                .unwrap_or_default();
             events += record.matches.len();
             if events > self.max_events {
                 put.is_partial = true;

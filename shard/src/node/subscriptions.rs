@@ -59,13 +59,19 @@ impl Watchlist {
     }
 
     /// The subscriptions that an image with these values matches.
-    pub(super) fn matches(&self, schema: Schema, stored: &StoredSchema, values: &Values) -> Vec<SubscriptionMatch> {
+    pub(super) fn matches(
+        &self,
+        schema: Schema,
+        stored: &StoredSchema,
+        id: &str,
+        values: &Values,
+    ) -> Vec<SubscriptionMatch> {
         let decoded = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
         let embeddings: BTreeMap<_, _> =
             schema.added().filter(|field| field.has_embeddings()).filter_map(decoded).collect();
         let attributes = values::filterable(stored, values);
         let of = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
-            let is_wanted = || filter.as_ref().is_none_or(|filter| matches(filter, &attributes));
+            let is_wanted = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
             if query.is_empty() {
                 return is_wanted().then_some(SubscriptionMatch { subscription_id: entry.id, score: 1.0, r#box: None });
             }

@@ -11,24 +11,26 @@ use super::retrieve::{Candidate, Search, sort};
 use crate::group::state_machine::StateError;
 
 impl Search<'_> {
-    /// As [`Search::best`], with at most `max_hits` for each value. Hits with several values do not count towards that: see
+    /// The hits, at most `max_hits` for each value on all pages. Hits with several values do not count towards that: see
     /// [`Collapser::try_admit_partial`]. Once a value has all its hits, the search goes on without it, so that many images of one
     /// value cannot push out the others.
     pub(super) fn collapsed(&self, Collapse { attribute, max_hits }: &Collapse) -> Result<Vec<Candidate>, StateError> {
-        let (mut scope, mut values, mut kept) =
-            (Cow::Borrowed(&self.selected.scope), Collapser::new(*max_hits as usize), Vec::new());
+        let mut values = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
+        let (mut scope, mut kept, wanted) =
+            (Cow::Borrowed(&self.selected.scope), Vec::new(), self.query.limit as usize);
         loop {
             let found = self.best(&scope)?;
             let (seen, mut full) = (Vec::from_iter(found.iter().map(|candidate| candidate.doc)), Vec::new());
             for candidate in found {
                 let collapsed_by = self.snapshot.attributes(candidate.doc)?.remove(attribute);
-                let is_admitted = values.try_admit_partial(collapsed_by.as_ref());
+                let is_admitted =
+                    !self.shown.contains(&candidate.id) && values.try_admit_partial(collapsed_by.as_ref());
                 full.extend(values.full_among(collapsed_by.as_ref()));
                 kept.extend(is_admitted.then_some(Candidate { collapsed_by, ..candidate }));
             }
-            if seen.len() < self.limit || kept.len() >= self.limit {
+            if seen.len() < self.limit || kept.len() >= wanted {
                 sort(&mut kept);
-                kept.truncate(self.limit);
+                kept.truncate(wanted);
                 return Ok(kept);
             }
             if let Cow::Borrowed(_) = scope {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::{self, Score};
+use omma_common::plan::shown::ShownIds;
 use omma_common::topk::rank;
 use omma_common::vector;
 use omma_index::AllowList;
@@ -38,8 +39,10 @@ pub(super) struct Candidate {
 pub(super) struct Search<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) selected: &'a Selected,
+    pub(super) shown: ShownIds,
+    /// How many of the best images are needed: the hits, and those that were shown.
     pub(super) limit: usize,
-    query: &'a GroupQuery,
+    pub(super) query: &'a GroupQuery,
     fusion: Cow<'a, Fusion>,
     /// The field and the embedding of each retriever of nearest images.
     knn: Vec<Option<(FieldId, Vec<f32>)>>,
@@ -52,7 +55,21 @@ impl<'a> Search<'a> {
             _ => None,
         });
         let fusion = query.fusion.as_ref().map(Cow::Borrowed).unwrap_or_default();
-        Self { snapshot, selected, limit: query.limit as usize, query, fusion, knn: knn.collect() }
+        let shown = ShownIds::of(query.shown.as_ref());
+        Self {
+            snapshot,
+            selected,
+            limit: query.limit as usize + shown.count(),
+            shown,
+            query,
+            fusion,
+            knn: knn.collect(),
+        }
+    }
+
+    /// The first `most` candidates that no earlier page had.
+    pub(super) fn unshown(&self, candidates: Vec<Candidate>, most: u32) -> Vec<Candidate> {
+        candidates.into_iter().filter(|one| !self.shown.contains(&one.id)).take(most as usize).collect()
     }
 
     /// The best images of `scope` by the fusion, the best first.
@@ -97,8 +114,9 @@ impl<'a> Search<'a> {
         let mut found = BTreeMap::new();
         for (at, retriever) in self.query.retrievers.iter().enumerate().filter(|(_, retriever)| retriever.own_hits > 0)
         {
-            let own = self.retrieve(at, &self.selected.scope, retriever.own_hits as usize, f32::MIN)?;
-            own.into_iter().for_each(|candidate| add(&mut found, candidate));
+            let own =
+                self.retrieve(at, &self.selected.scope, retriever.own_hits as usize + self.shown.count(), f32::MIN)?;
+            self.unshown(own, retriever.own_hits).into_iter().for_each(|candidate| add(&mut found, candidate));
         }
         for hit in hits {
             found.remove(&hit.doc).into_iter().for_each(|own| take_scores(hit, own));

@@ -34,7 +34,7 @@ impl Selected {
         );
         let everything = || now.index.select(&Filter::default());
         let mut scope = Scope {
-            allowed: query.filter.as_ref().map(|filter| now.index.select(filter)),
+            allowed: query.filter.as_ref().map(|filter| now.satisfying(filter)),
             skipped: HashSet::new(),
             max_ties: query.max_ties,
         };

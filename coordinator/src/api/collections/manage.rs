@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::GroupId;
+use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::FieldView;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRefusal};
@@ -95,9 +96,10 @@ pub(crate) async fn list(
         !c.deleting && c.entry.name.as_bytes() > &after[..] && context.caller.may_see(&c.entry.name)
     };
     let mut shown = map.collections.values().filter(visible).map(|c| &c.entry);
-    let collections: Vec<_> = shown.by_ref().take(size).cloned().collect();
-    let next_page_token = match (shown.next(), collections.last()) {
-        (Some(_), Some(last)) => pages::write_token(last.name.as_bytes()),
+    let mut collections: Vec<_> = shown.by_ref().take(size).cloned().collect();
+    let has_more = pages::cut(&mut collections, MAX_PAGE_BYTES) || shown.next().is_some();
+    let next_page_token = match (has_more, collections.last()) {
+        (true, Some(last)) => pages::write_token(last.name.as_bytes()),
         _ => String::new(),
     };
     Ok(pb::ListCollectionsResponse { collections, next_page_token })

@@ -6,6 +6,7 @@ use omma_common::duplicates::relation::is_copy;
 use omma_common::duplicates::state::{HIDDEN, KIND, KINDS, name_of};
 use omma_common::error::ApiError;
 use omma_common::filter::{exists, is_in};
+use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
 use omma_proto::attributes::string;
 use omma_proto::v1::{self as pb, DuplicateKind};
@@ -17,6 +18,7 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count;
 use crate::reads::list::{self, Page};
+use crate::reads::pages;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 
@@ -33,7 +35,7 @@ pub(crate) async fn list(
     if !ALL_KINDS.into_iter().any(is_wanted) {
         return Err(ApiError::field("kind", "is in no group: a raw file and its picture are no duplicates"));
     }
-    let representatives = pb::ListImagesRequest {
+    let wanted = pb::ListImagesRequest {
         collection: request.collection.clone(),
         filter: Some(is_in(
             KINDS,
@@ -43,8 +45,8 @@ pub(crate) async fn list(
         page_token: request.page_token.clone(),
         ..Default::default()
     };
-    let Page { collection, images, next_page_token, .. } =
-        list::page(&context, collection, &representatives, |_| vec![DUPLICATES]).await?;
+    let Page { collection, images, mut next_page_token, .. } =
+        list::page(&context, collection, &wanted, |_| vec![DUPLICATES]).await?;
     let representatives = Vec::from_iter(images.into_iter().map(Member::of));
     let reader = GroupReader { context: &context, collection: &collection, freshness: &Freshness::linearizable() };
     let ids = representatives.iter().filter_map(Member::group_id).cloned().collect();
@@ -54,7 +56,12 @@ pub(crate) async fn list(
     let has_wanted = |group: &pb::DuplicateGroup| {
         group.images.iter().flat_map(|image| &image.relation).any(|to| is_wanted(to.kind()))
     };
-    let groups = representatives.iter().filter_map(of).filter(has_wanted).collect();
+    let mut groups = Vec::from_iter(representatives.iter().filter_map(of).filter(has_wanted));
+    if pages::cut(&mut groups, MAX_PAGE_BYTES)
+        && let Some(last) = groups.last()
+    {
+        next_page_token = list::token_after(&wanted, &collection, last.group_id.as_bytes());
+    }
     let counts = if request.page_token.is_empty() { counts(reader).await? } else { Vec::new() };
     Ok(pb::ListDuplicatesResponse { groups, next_page_token, counts })
 }

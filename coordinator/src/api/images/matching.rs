@@ -35,7 +35,7 @@ pub(crate) async fn delete_matching_images(
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
-    let wanted = &filter::read("filter", request.filter.as_ref())?.ok_or_else(missing)?;
+    let wanted = &filter::read_for_job("filter", request.filter.as_ref())?.ok_or_else(missing)?;
     check_safe(collection.schema(), wanted)?;
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
@@ -56,7 +56,7 @@ pub(crate) async fn update_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateMatchingImagesRequest>,
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
-    let (wanted, limits) = (filter::read("filter", request.filter.as_ref())?, &context.coordinator.limits);
+    let (wanted, limits) = (filter::read_for_job("filter", request.filter.as_ref())?, &context.coordinator.limits);
     if wanted.is_some() == request.all_images {
         return Err(ApiError::field("filter", "or else all_images must be set, but only one of them"));
     }
@@ -127,6 +127,14 @@ async fn check_negated(
     is_meant: impl Fn(&str) -> bool,
 ) -> Result<(), ApiError> {
     let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
+    if filter::leaves(wanted).iter().any(|leaf| matches!(leaf, (Condition::Ids(_), true)))
+        && !is_meant("id")
+        && count(&exists("id")).await? > 0
+    {
+        let problem = "negates a condition on the images' ids, but some have an attribute of that name: write `id` in back-quotes \
+                       for the attribute, or set allow_unknown_attributes";
+        return Err(ApiError::field("filter", problem));
+    }
     for attribute in &filter::attributes(wanted, true) {
         if is_meant(attribute) || count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
             continue;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use omma_common::error::ApiError;
+use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::image::Parts;
 use omma_proto::v1 as pb;
 
@@ -10,7 +11,7 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count;
 use crate::reads::list::{self, Page};
-use crate::reads::{get, unknown_attributes};
+use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
 use crate::validate::{self, filter};
 
@@ -48,10 +49,25 @@ pub(crate) async fn batch_get_images(
         carry_over: request.include_carry_over,
     };
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    let images = get::images(reader, &request.ids, &parts.field_ids(collection.schema())).await?;
-    Ok(pb::BatchGetImagesResponse {
-        images: images.into_iter().map(|image| parts.image(&collection.entry, image)).collect(),
-    })
+    let is_large = parts.embeddings || parts.thumbnail || parts.carry_over;
+    let at_once = if is_large { get::LARGE_AT_ONCE } else { get::SMALL_AT_ONCE };
+    let (field_ids, mut images, mut bytes) = (parts.field_ids(collection.schema()), Vec::new(), 0);
+    for (step, ids) in request.ids.chunks(at_once).enumerate() {
+        let mut found = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
+        for (at, id) in ids.iter().enumerate() {
+            let Some(image) = found.next_if(|image| image.id == *id) else { continue };
+            let image = parts.image(&collection.entry, image);
+            bytes += pages::bytes_of(&image);
+            if bytes > MAX_PAGE_BYTES && !images.is_empty() {
+                return Ok(pb::BatchGetImagesResponse {
+                    images,
+                    remaining_ids: request.ids[step * at_once + at..].to_vec(),
+                });
+            }
+            images.push(image);
+        }
+    }
+    Ok(pb::BatchGetImagesResponse { images, remaining_ids: Vec::new() })
 }
 
 pub(crate) async fn list_images(
@@ -61,10 +77,15 @@ pub(crate) async fn list_images(
 ) -> Result<pb::ListImagesResponse, ApiError> {
     let parts =
         Parts { embeddings: request.include_embeddings, thumbnail: request.include_thumbnail, carry_over: false };
-    let Page { collection, images, next_page_token, unknown_attributes } =
+    let Page { collection, images, next_page_token, hints } =
         list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
     let images = images.into_iter().map(|image| parts.image(&collection.entry, image)).collect();
-    Ok(pb::ListImagesResponse { images, next_page_token, unknown_attributes })
+    Ok(pb::ListImagesResponse {
+        images,
+        next_page_token,
+        unknown_attributes: hints.unknown,
+        mistyped_attributes: hints.mistyped,
+    })
 }
 
 pub(crate) async fn count_images(
@@ -87,10 +108,11 @@ pub(crate) async fn count_images(
         }
     };
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    let counts = count(reader, filter.as_ref(), &request.attributes, most).await?;
+    let mut counts = count(reader, filter.as_ref(), &request.attributes, most).await?;
+    for one in &mut counts.attributes {
+        one.truncated |= pages::cut(&mut one.values, MAX_PAGE_BYTES / counted);
+    }
     let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
-    Ok(pb::CountImagesResponse {
-        unknown_attributes: unknown_attributes::find(reader, unmet.as_slice()).await,
-        ..counts
-    })
+    let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;
+    Ok(pb::CountImagesResponse { unknown_attributes: hints.unknown, mistyped_attributes: hints.mistyped, ..counts })
 }

@@ -9,7 +9,7 @@ use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
-use omma_common::limits::{MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
+use omma_common::limits::{MAX_PAGE_BYTES, MAX_SUBSCRIPTION_BYTES, MAX_SUBSCRIPTIONS};
 use omma_common::vector;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, Knn, MetadataRefusal, SubscriptionEntry};
@@ -23,6 +23,7 @@ use crate::api::call::request_id::identity;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::node_client::NodeRequest;
+use crate::reads::pages;
 use crate::router::moves::repeat_if_moved;
 use crate::router::{GroupReader, call_leader};
 use crate::scatter::freshness::Freshness;
@@ -36,6 +37,8 @@ const USUAL_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
 const ALIKE: f32 = 0.5;
 /// Each put evaluates the filters of all subscriptions that it resembles.
 const MAX_FILTER_BYTES: usize = 4 << 10;
+/// The same with its texts parsed, and their parameters filled in.
+const MAX_PARSED_FILTER_BYTES: usize = 16 << 10;
 /// Memory of a decoded filter for each byte of its encoding.
 const DECODED_BYTES: usize = 16;
 /// A subscription has an embedding, a text, and its filter twice.
@@ -80,6 +83,8 @@ async fn entry(
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
     let (reader, query) = (GroupReader { context, collection, freshness: &Freshness::linearizable() }, query(request)?);
     let given = filter::read("filter", request.filter.as_ref())?;
+    let bytes = given.as_ref().map_or(0, Message::encoded_len);
+    validate::bytes_at_most("filter", bytes, "parsed subscription filter bytes", MAX_PARSED_FILTER_BYTES)?;
     let is_late = |name: &str| {
         let field = collection.schema().named(name);
         name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.is_scalar() && field.follows_writes())
@@ -114,15 +119,15 @@ async fn entry(
 /// Those parts of an entry that say how images are compared with the target of a query.
 async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
     let (collection, plan) = (reader.collection, search::plan(reader, QUERY, query).await.map_err(of_request)?);
+    if let Some(word) = plan.unknown_words.first() {
+        return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}")));
+    }
     let only_colours = || ApiError::field("text", "names nothing but colours: name a thing, too");
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colours)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colours)?;
     if field.follows_writes() {
         let problem = format!("is {:?}, which is computed after an image is stored: name another one", field.name);
         return Err(ApiError::field("field", problem));
-    }
-    if let Some(word) = plan.unknown_words.first() {
-        return Err(ApiError::field("text", format!("has a word that the model does not know: {word:.40?}")));
     }
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0);
@@ -206,13 +211,19 @@ fn of_request(mut error: ApiError) -> ApiError {
 pub(crate) async fn list(
     context: Context,
     collection: Arc<Collection>,
-    _: Arc<pb::ListSubscriptionsRequest>,
+    request: Arc<pb::ListSubscriptionsRequest>,
 ) -> Result<pb::ListSubscriptionsResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let uid = collection.entry.uid;
+    let (uid, after) = (collection.entry.uid, pages::read_token(&request.page_token)?);
     context.memory.reserve(map.subscriptions(uid).map(|entry| DECODED_BYTES * entry.given_filter.len()).sum())?;
-    let subscriptions = context.compute(move || map.subscriptions(uid).map(shown).collect()).await?;
-    Ok(pb::ListSubscriptionsResponse { subscriptions })
+    let page = move || {
+        let entries = Vec::from_iter(map.subscriptions(uid).filter(|entry| entry.id.to_be_bytes()[..] > after[..]));
+        let mut subscriptions = Vec::from_iter(entries.iter().copied().map(shown));
+        let is_cut = pages::cut(&mut subscriptions, MAX_PAGE_BYTES);
+        let token = is_cut.then(|| pages::write_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
+        pb::ListSubscriptionsResponse { subscriptions, next_page_token: token.unwrap_or_default() }
+    };
+    context.compute(page).await
 }
 
 pub(crate) async fn delete(

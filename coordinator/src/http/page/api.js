@@ -136,13 +136,17 @@ export const steer = (id, how) => json(`v1/jobs/${id}/${how}`, { method: 'POST' 
 /** Stored pictures, with their attributes and thumbnails.
  * @param {string} name @param {string[]} ids */
 export async function images(name, ids) {
-  /** @param {string[]} wanted @param {string} how */
-  const ask = async (wanted, how) => /** @type {Rest.Images} */ (await json(at(name, `/get${how}`), posted({ ids: wanted, include_thumbnail: true }, { quiet: true }))).images;
+  /** @param {string[]} ids @param {string} how @returns {Promise<Rest.Image[]>} */
+  const ask = async (ids, how) => {
+    if (!ids.length) return [];
+    /** @type {Rest.Images & { remaining_ids: string[] }} */
+    const part = await json(at(name, `/get${how}`), posted({ ids, include_thumbnail: true }, { quiet: true }));
+    return [...part.images, ...await ask(part.remaining_ids, how)];
+  };
   const found = await ask(ids, '?consistency=any');
   const there = new Set(found.map(({ id }) => id));
   // Some replicas may not have the newest images yet.
-  const others = ids.filter((id) => !there.has(id));
-  return others.length ? [...found, ...await ask(others, '')] : found;
+  return [...found, ...await ask(ids.filter((id) => !there.has(id)), '')];
 }
 /** @param {string} name */
 export const create = (name) => request(at(name), { method: 'PUT' });

@@ -37,7 +37,7 @@ export function refuseWords(collection, text, error) {
   if (none) wordless.add(withModels(collection));
   fill($('#text'), none ? '' : text);
   invite(collection);
-  fieldError('text', error.message.replace(' COLLECTION ', ` ${collection?.name} `));
+  fieldError('text', error.message);
 }
 
 /** Shows the collections, and what is known of the chosen one.

@@ -86,7 +86,14 @@ class EventsView {
     this.wall.replaceChildren();
     this.#tell('');
     try {
-      this.all = collection ? /** @type {Rest.Subscriptions} */ (await json(at(collection, '/subscriptions'), { signal })).subscriptions : [];
+      const all = [];
+      for (let next = collection && '?'; next;) {
+        /** @type {Rest.Subscriptions} */
+        const page = await json(at(sure(collection), `/subscriptions${next}`), { signal });
+        all.push(...page.subscriptions);
+        next = page.next_page_token && `?page_token=${page.next_page_token}`;
+      }
+      this.all = all;
       this.chosen = this.all.find((one) => one.name === name) ?? this.all.at(-1);
       this.#draw();
       if (name && name !== this.chosen?.name) this.#tell(`There is no subscription ${name} here.`);

@@ -16,7 +16,7 @@ const OF_FILE = ['year', 'camera', 'folder', 'keywords', 'rating', 'modality', '
 /** @param {string} text @param {string} quote */
 const escaped = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
 /** @param {string} name */
-const named = (name) => (/^(?!not$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
+const named = (name) => (/^(?!not$|id$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
 
 /** @param {Rest.Value} value */
 const timeOf = (value) => /** @type {{ time?: string }} */ (value).time;
@@ -51,7 +51,7 @@ export async function facetsOf(collection, ids) {
  * @param {string} filter */
 function namesIn(filter) {
   const parts = filter.replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude').matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
-  const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|between|exists|true|false)$/i.test(word) ? '' : word));
+  const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|id|between|exists|true|false)$/i.test(word) ? '' : word));
   return [...new Set(names.filter(Boolean))];
 }
 

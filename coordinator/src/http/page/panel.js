@@ -157,7 +157,8 @@ export function showSum(state, shown, end, info = {}) {
   const look = timings?.rerank ? ` ${`(verifying: ${ms(timings.rerank)})`.replaceAll(' ', '\u00a0')}` : '';
   const found = verified ? `Found in ${plural(verified, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
   const about = [];
-  if (!shown && alike) about.push('Untick the box to see what comes nearest.');
+  if (!coverage?.groups_asked && unknown) about.push('');
+  else if (!shown && alike) about.push('Untick the box to see what comes nearest.');
   else if (shown && !said && !verified) about.push('These come nearest.');
   else if (!shown && filter) about.push('No picture passes the filter.');
   else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}${look}`);
@@ -169,7 +170,7 @@ export function showSum(state, shown, end, info = {}) {
   Object.assign($('#left-out'), { textContent: missing, hidden: !missing });
   if (unknown?.length) {
     const words = inWords(unknown.map((word) => `“${word}”`));
-    tellError(`Nothing is known of ${words}; searched for the rest. ${sentencesAdvice(info)}`);
+    tellError(`Nothing is known of ${words}${shown ? '; searched for the rest' : ''}. ${sentencesAdvice(info)}`);
   }
   say(`${found}. ${plural(shown, 'picture')} shown. ${missing}`);
 }

@@ -100,7 +100,7 @@ declare namespace Rest {
   interface Duplicates extends Paged { groups: DuplicateGroup[]; counts: KindCount[] }
 
   interface Subscription { name: string; text: string; image_id: string; filter?: string | object }
-  interface Subscriptions { subscriptions: Subscription[] }
+  interface Subscriptions extends Paged { subscriptions: Subscription[] }
   interface Event { image_id: string; score: number; time: string }
   interface Events { events: Event[]; cursor: string; missed: boolean }
 }

@@ -15,6 +15,10 @@ const MAX_PAIRED: usize = 40;
 
 /// Values that satisfy `schema`. Together they have each of its properties and alternatives, and none is a default.
 fn values(document: &Value, schema: &Value) -> Vec<Value> {
+    // It contains itself.
+    if schema["$ref"] == "#/components/schemas/Filter" {
+        return vec![json!(TEXT), json!({ "ids": [TEXT] })];
+    }
     if let Some(reference) = schema["$ref"].as_str() {
         return values(document, document.pointer(&reference[1..]).unwrap());
     }
@@ -81,7 +85,8 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
 /// Adds the full names of the fields of a message, and of those within it. A filter is a text in JSON, of which the
 /// coordinator makes the other fields.
 fn add_fields(message: &MessageDescriptor, names: &mut BTreeSet<String>) {
-    for field in message.fields().filter(|field| message.name() != "Filter" || field.name() == "text") {
+    for field in message.fields().filter(|field| message.name() != "Filter" || ["text", "ids"].contains(&field.name()))
+    {
         let field_kind = match field.kind() {
             Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind(),
             kind => kind,

@@ -198,12 +198,15 @@ impl As<'_> {
             "GetProjection" => {
                 fields.get_projection(pb::GetProjectionRequest { collection, ..Default::default() }).await.map(drop)
             }
+            "Embed" => search.embed(pb::EmbedRequest { collection, ..Default::default() }).await.map(drop),
             "Recommend" => search.recommend(pb::RecommendRequest { collection, ..Default::default() }).await.map(drop),
             "CreateSubscription" => to
                 .create_subscription(pb::CreateSubscriptionRequest { collection, ..Default::default() })
                 .await
                 .map(drop),
-            "ListSubscriptions" => to.list_subscriptions(pb::ListSubscriptionsRequest { collection }).await.map(drop),
+            "ListSubscriptions" => {
+                to.list_subscriptions(pb::ListSubscriptionsRequest { collection, ..Default::default() }).await.map(drop)
+            }
             "DeleteSubscription" => to
                 .delete_subscription(pb::DeleteSubscriptionRequest { collection, ..Default::default() })
                 .await

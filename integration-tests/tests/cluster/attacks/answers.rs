@@ -36,6 +36,10 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
             async move { searches.search(request).await }
         });
         for answer in futures::future::join_all(searches).await {
+            if answer.as_ref().is_ok_and(|page| page.get_ref().truncated && page.get_ref().hits.len() < 64) {
+                refused += 1;
+                continue;
+            }
             let status = answer.err().context("an answer was larger than a message may be")?;
             match reason_of(&status) {
                 Some(Reason::MessageTooLarge) => refused += 1,
@@ -46,7 +50,7 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
         }
         at_once = 1;
     }
-    Ok("`INVALID_ARGUMENT`; the answers `MESSAGE_TOO_LARGE`".into())
+    Ok("`INVALID_ARGUMENT`; the answers truncated, or `MESSAGE_TOO_LARGE`".into())
 }
 
 /// Number of concurrent batches, each with an answer of 20 MB.

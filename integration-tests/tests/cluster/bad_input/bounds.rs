@@ -27,8 +27,10 @@ const ENTRIES: usize = 5_000;
 const LARGE_FIELDS: [&str; 4] =
     ["picture", "omma.v1.BackupValue.value", "session_tokens", "omma.v1.SessionToken.value"];
 
-fn too_many(field: &FieldDescriptor, usually: usize) -> usize {
+fn too_many(field: &FieldDescriptor, usually: usize, within: &[&str]) -> usize {
     match field.full_name() {
+        _ if within.contains(&"Filter") => return 6 * usually,
+        "omma.v1.SearchRequest.page_token" | "omma.v1.RecommendRequest.page_token" => return 3 * usually,
         "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
         "omma.v1.Projection.weights" => return 17 << 20,
         "omma.v1.NewImage.carry_over" => return 3 << 20,
@@ -71,6 +73,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "LoadModelRequest" | "DeleteModelRequest" => vec![("model", text("another"))],
         "CompareCollectionsRequest" => vec![("reference", text(COLLECTION))],
         "LearnProjectionRequest" => vec![("label_attribute", name)],
+        "EmbedRequest" => vec![("inputs", Value::List(vec![nested(kind, "inputs")]))],
         "RecommendRequest" => vec![("likes", Value::List(vec![name]))],
         "CreateSubscriptionRequest" => vec![("embedding", nested(kind, "embedding")), ("min_score", Value::F32(0.0))],
         "GetImageRequest" => vec![("id", name)],
@@ -113,7 +116,7 @@ fn valid(kind: &Kind) -> Value {
 /// Values of this type in which one thing is far too large, each with the path from the value to that thing. `within` are
 /// the enclosing messages: one that contains itself is not entered again.
 fn oversized(field: &FieldDescriptor, within: &[&str]) -> Vec<(String, Value)> {
-    let bytes = too_many(field, BYTES);
+    let bytes = too_many(field, BYTES, within);
     match field.kind() {
         Kind::String => vec![(String::new(), Value::String("0".repeat(bytes)))],
         Kind::Bytes => vec![(String::new(), Value::Bytes(vec![1; bytes].into()))],
@@ -131,12 +134,14 @@ fn oversized_messages(kind: &MessageDescriptor, within: &[&str]) -> Vec<(String,
     for field in kind.fields() {
         let values = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
-                oversized_maps(&entry.map_entry_value_field(), too_many(&field, ENTRIES), &within)
+                oversized_maps(&entry.map_entry_value_field(), too_many(&field, ENTRIES, &within), &within)
             }
             kind if field.is_list() => {
                 let entries = oversized(&field, &within).into_iter();
                 let entries = entries.map(|(path, entry)| (format!("[0]{path}"), Value::List(vec![entry])));
-                entries.chain([(String::new(), Value::List(vec![valid(&kind); too_many(&field, ENTRIES)]))]).collect()
+                entries
+                    .chain([(String::new(), Value::List(vec![valid(&kind); too_many(&field, ENTRIES, &within)]))])
+                    .collect()
             }
             _ => oversized(&field, &within),
         };
@@ -159,7 +164,7 @@ fn oversized_maps(values: &FieldDescriptor, entries: usize, within: &[&str]) -> 
     let map = |key: String, value| Value::Map(HashMap::from([(MapKey::String(key), value)]));
     let many = (0..entries).map(|i| (MapKey::String(i.to_string()), valid(&values.kind())));
     let mut all = vec![(String::new(), Value::Map(many.collect()))];
-    all.push(("[key]".to_owned(), map("0".repeat(BYTES), valid(&values.kind()))));
+    all.push(("[key]".to_owned(), map("0".repeat(too_many(values, BYTES, within)), valid(&values.kind()))));
     // The name of the collection's field.
     let entry = |(path, value)| (format!("[\"default\"]{path}"), map("default".into(), value));
     all.extend(oversized(values, within).into_iter().map(entry));

@@ -130,17 +130,12 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
         include_attributes: true,
         ..Default::default()
     };
-    // One answer is too large only once the coordinator has merged it, the other one already at each group.
-    let refusals = [
-        client.searches().search(search(700, true)).await.err().context("a search of 42 MB")?,
-        client.searches().batch_search(batch).await.err().context("a batch of 168 MB")?,
-    ];
-    for status in refusals {
-        let refusal = Refusal::of(&status)?;
-        ensure!(refusal.reason == Reason::MessageTooLarge.name() && !refusal.retry, "{refusal:?}");
-    }
+    // Each group's part of it is too large.
+    let refusal = Refusal::of(&client.searches().batch_search(batch).await.err().context("a batch of 168 MB")?)?;
+    ensure!(refusal.reason == Reason::MessageTooLarge.name() && !refusal.retry, "{refusal:?}");
+    ensure!(client.searches().search(search(700, true)).await?.into_inner().truncated, "a search of 42 MB");
     ensure!(client.searches().search(search(700, false)).await?.into_inner().hits.len() > 600);
-    ensure!(client.searches().search(search(100, true)).await?.into_inner().hits.len() == 100);
+    ensure!(client.searches().search(search(50, true)).await?.into_inner().hits.len() == 50);
     Ok(())
 }
 

@@ -61,12 +61,12 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
 /// Filters that exceed each of the limits, with the wrong field.
 fn bad_filters() -> [(Filter, &'static str); 9] {
     use omma_proto::v1::filter::Condition;
-    let of = |condition| Filter { condition: Some(condition) };
+    let of = Filter::from;
     let value = |n| AttributeValue { kind: Some(attribute_value::Kind::IntegerValue(n)) };
     let exists = |name: &str| of(Condition::Exists(ExistsCondition { attribute: name.to_owned() }));
     let equals = |value| of(Condition::Equals(EqualsCondition { attribute: "a".to_owned(), value }));
     let all_of = |filters| of(Condition::AllOf(FilterList { filters }));
-    let values = (0..257).map(value).collect();
+    let values = (0..10_001).map(value).collect();
     let list = attribute_value::Kind::StringListValue(StringList::default());
     let deep = (0..8).fold(exists("a"), |inner, _| of(Condition::Not(Box::new(inner))));
     [

@@ -95,6 +95,7 @@ impl Sort<'_> {
             "Search" => self.by_pictures().await.and(self.by_others().await),
             "BatchSearch" => self.batch().await,
             "Recommend" => self.recommend().await,
+            "Embed" => self.embed().await,
             "GetImage" => self.read().await,
             "SearchDuplicates" => self.duplicates().await,
             "CreateSubscription" => self.write().await,
@@ -161,6 +162,19 @@ impl Sort<'_> {
             let found = found?;
             ensure!(found.hits.len() == count && found.fields == [self.field], "{count} hits expected: {found:?}");
         }
+        Ok(())
+    }
+
+    async fn embed(&self) -> Result<()> {
+        let input = vec![EmbedInput { picture: picture("other")?, ..Default::default() }];
+        let options = ReadOptions { include_embeddings: true, ..ReadOptions::default() };
+        let stored = self.omma.get_image(NAME, "other", &options).await?.embeddings;
+        // No model embeds pictures for a supplied field, so another field answers.
+        let asked = if self.base == "own" { "" } else { self.field };
+        let (field, mut outcomes) = self.omma.embed(NAME, input, asked).await?;
+        let values = outcomes.remove(0)?.embedding.context("no embedding")?.values;
+        let score: f32 = values.iter().zip(&stored[&field].values).map(|(a, b)| a * b).sum();
+        ensure!(score > 0.9 && (asked.is_empty() || field == asked), "{field}: {score}");
         Ok(())
     }
 

@@ -9,8 +9,8 @@ use omma_proto::v1::{AttributeValue, Filter};
 
 use super::bounds::{Bounds, Scalar};
 
-/// Whether `attributes` satisfy `filter`. A filter without a condition is always satisfied.
-pub fn matches(filter: &Filter, attributes: &BTreeMap<String, AttributeValue>) -> bool {
+/// Whether an image with this `id` and these `attributes` satisfies `filter`. A filter without a condition is always satisfied.
+pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, AttributeValue>) -> bool {
     match &filter.condition {
         None => true,
         // The coordinator parses texts.
@@ -25,11 +25,12 @@ pub fn matches(filter: &Filter, attributes: &BTreeMap<String, AttributeValue>) -
             let value = attributes.get(&c.attribute).and_then(Scalar::of);
             value.zip(Bounds::of(c)).is_some_and(|(value, bounds)| bounds.compare(value) == Some(Ordering::Equal))
         }
+        Some(Condition::Ids(c)) => c.ids.iter().any(|wanted| wanted == id),
         Some(Condition::Exists(c)) => attributes.contains_key(&c.attribute),
         Some(Condition::Within(circle)) => super::places::matches(circle, attributes),
-        Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, attributes)),
-        Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, attributes)),
-        Some(Condition::Not(part)) => !matches(part, attributes),
+        Some(Condition::AllOf(list)) => list.filters.iter().all(|part| matches(part, id, attributes)),
+        Some(Condition::AnyOf(list)) => list.filters.iter().any(|part| matches(part, id, attributes)),
+        Some(Condition::Not(part)) => !matches(part, id, attributes),
     }
 }
 

@@ -28,7 +28,7 @@ mod random;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use column::Column;
 use compact::Change;
@@ -37,13 +37,17 @@ pub use counts::CountedValue;
 use ids::Ids;
 use keys::Keys;
 pub use matches::matches;
+use omma_common::attribute_keys::value_key;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
 pub use order::{INSERTION, Inserted, Order, PageOptions, SortKey};
 use prost_types::Timestamp;
-use roaring::RoaringBitmap;
+use roaring::{MultiOps, RoaringBitmap};
 pub use selection::Selection;
 pub use stored::export;
+
+/// Finds the key of the record with an id.
+pub type KeyOf<'a> = &'a dyn Fn(&str) -> Option<u64>;
 
 /// The index. Insert keys in ascending order, as the log does: other orders work, but are slow.
 #[derive(Default)]
@@ -125,14 +129,23 @@ impl AttributeIndex {
         self.len() == 0
     }
 
-    /// The records that satisfy a filter now.
+    /// The records that satisfy a filter now. A condition on ids visits all records.
     pub fn select(&self, filter: &Filter) -> Selection {
-        Selection { rows: self.rows(filter) & &self.living, keys: self.keys.clone(), numbering: self.numbering }
+        Selection { rows: self.rows(filter, None) & &self.living, keys: self.keys.clone(), numbering: self.numbering }
+    }
+
+    /// As [`AttributeIndex::select`], but looks ids up.
+    pub fn select_with(&self, filter: &Filter, key_of: KeyOf) -> Selection {
+        Selection {
+            rows: self.rows(filter, Some(key_of)) & &self.living,
+            keys: self.keys.clone(),
+            numbering: self.numbering,
+        }
     }
 
     /// As [`AttributeIndex::select`]; `None` if no record satisfies the filter. Then it is quicker.
     pub fn select_any(&self, filter: &Filter) -> Option<Selection> {
-        let rows = Some(self.rows(filter) & &self.living).filter(|rows| !rows.is_empty())?;
+        let rows = Some(self.rows(filter, None) & &self.living).filter(|rows| !rows.is_empty())?;
         Some(Selection { rows, keys: self.keys.clone(), numbering: self.numbering })
     }
 
@@ -176,7 +189,7 @@ impl AttributeIndex {
     }
 
     /// The rows that satisfy the filter, including removed ones.
-    fn rows(&self, filter: &Filter) -> RoaringBitmap {
+    fn rows(&self, filter: &Filter, key_of: Option<KeyOf>) -> RoaringBitmap {
         let column = |name: &str| self.columns.get(name);
         let count = self.keys.len();
         match &filter.condition {
@@ -187,9 +200,19 @@ impl AttributeIndex {
                 column(&c.attribute).and_then(equal).unwrap_or_default()
             }
             Some(Condition::In(c)) => {
-                let any = |f: &Column| c.values.iter().fold(RoaringBitmap::new(), |all, v| all | f.equal_to(v, count));
+                // A frequent value that is listed thousands of times must not cost more than once.
+                let mut known = HashSet::new();
+                let values = c.values.iter().filter(|value| known.insert(value_key(value)));
+                let any = |f: &Column| values.map(|value| f.equal_to(value, count)).union();
                 column(&c.attribute).map(any).unwrap_or_default()
             }
+            Some(Condition::Ids(c)) => match key_of {
+                Some(key_of) => c.ids.iter().filter_map(|id| self.keys.row_of(key_of(id)?)).collect(),
+                None => {
+                    let wanted: HashSet<_> = c.ids.iter().map(String::as_bytes).collect();
+                    self.living.iter().filter(|row| wanted.contains(self.ids.get(*row))).collect()
+                }
+            },
             Some(Condition::Range(c)) => column(&c.attribute).map(|f| f.within(c, count)).unwrap_or_default(),
             Some(Condition::Exists(c)) => column(&c.attribute).map(Column::present).unwrap_or_default(),
             Some(Condition::Within(circle)) => places::rows(circle, column),
@@ -199,14 +222,14 @@ impl AttributeIndex {
                     if all.is_empty() {
                         break;
                     }
-                    all &= self.rows(part);
+                    all &= self.rows(part, key_of);
                 }
                 all
             }
             Some(Condition::AnyOf(list)) => {
-                list.filters.iter().fold(RoaringBitmap::new(), |any, part| any | self.rows(part))
+                list.filters.iter().fold(RoaringBitmap::new(), |any, part| any | self.rows(part, key_of))
             }
-            Some(Condition::Not(part)) => &self.living - self.rows(part),
+            Some(Condition::Not(part)) => &self.living - self.rows(part, key_of),
         }
     }
 

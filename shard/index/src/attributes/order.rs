@@ -3,7 +3,6 @@
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 
-use omma_proto::v1::Filter;
 use roaring::RoaringBitmap;
 
 use super::AttributeIndex;
@@ -48,8 +47,8 @@ pub struct Order<'a> {
 /// Which page of a list to return.
 #[derive(Clone, Copy)]
 pub struct PageOptions<'a> {
-    /// Only images that satisfy this filter.
-    pub filter: Option<&'a Filter>,
+    /// Only images of this current selection.
+    pub among: Option<&'a super::Selection>,
     /// Only images whose ids this accepts.
     pub is_wanted: &'a dyn Fn(&str) -> bool,
     /// Only images with greater sort keys; empty for the first page.
@@ -62,8 +61,7 @@ impl AttributeIndex {
     /// A page in the order of an attribute, with the keys of its records. Visits all records that have one of the page's values.
     pub fn page(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let Some(column) = self.columns.get(order.attribute) else { return Vec::new() };
-        let selected = options.filter.map(|filter| self.rows(filter) & &self.living);
-        let selected = selected.as_ref().unwrap_or(&self.living);
+        let selected = options.among.map_or(&self.living, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         page.offer_values(&column.integers, Scalar::Integer, order.descending, selected);
         page.offer_values(&column.floats, Scalar::Float, order.descending, selected);
@@ -71,11 +69,11 @@ impl AttributeIndex {
         page.finish()
     }
 
-    /// A page in the order of ids, with the keys of its records. Visits every record that satisfies the filter.
+    /// A page in the order of ids, with the keys of its records. Visits every record that is selected.
     pub fn page_by_id(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.filter.map(|filter| self.rows(filter) & &self.living);
+        let selected = options.among.map_or(&self.living, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
-        selected.as_ref().unwrap_or(&self.living).iter().for_each(|row| page.offer([], row));
+        selected.iter().for_each(|row| page.offer([], row));
         page.finish()
     }
 }

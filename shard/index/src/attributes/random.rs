@@ -62,5 +62,5 @@ pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
         6 => Condition::AnyOf(parts(rng)),
         _ => Condition::Not(Box::new(filter(rng, depth - 1))),
     };
-    Filter { condition: Some(condition) }
+    Filter::from(condition)
 }

@@ -26,7 +26,7 @@ fn selected(index: &AttributeIndex, filter: &Filter) -> Vec<u64> {
 
 fn agrees(index: &AttributeIndex, records: &Records, rng: &mut StdRng) -> Result<(), TestCaseError> {
     for filter in std::iter::once(Filter::default()).chain((0..12).map(|i| filter(rng, i % 3))) {
-        let want = records.iter().filter(|(_, attributes)| matches(&filter, attributes)).map(|(key, _)| *key);
+        let want = records.iter().filter(|(_, attributes)| matches(&filter, "", attributes)).map(|(key, _)| *key);
         prop_assert_eq!(selected(index, &filter), want.collect::<Vec<_>>(), "{:?}", filter);
     }
     Ok(())
@@ -92,7 +92,7 @@ fn numbered(count: u64) -> AttributeIndex {
 
 fn below(n: i64) -> Filter {
     let upper = Some(Upper::LessThan(AttributeValue { kind: Some(Kind::IntegerValue(n)) }));
-    Filter { condition: Some(Condition::Range(RangeCondition { attribute: "n".into(), lower: None, upper })) }
+    Filter::from(Condition::Range(RangeCondition { attribute: "n".into(), lower: None, upper }))
 }
 
 #[test]

@@ -41,8 +41,8 @@ mod tests {
     fn an_image_needs_one_colour_of_each_list_unless_its_colours_are_unknown() {
         let wanted = filter(&[&["red", "pink"], &["white"]]).unwrap();
         let has =
-            |names: &[&str]| matches(&wanted, &[(COLOURS_NAME.to_owned(), strings(names.iter().copied()))].into());
+            |names: &[&str]| matches(&wanted, "", &[(COLOURS_NAME.to_owned(), strings(names.iter().copied()))].into());
         assert!(has(&["white", "pink"]) && !has(&["red", "pink"]) && !has(&[]));
-        assert!(matches(&wanted, &Default::default()) && filter(&[]).is_none());
+        assert!(matches(&wanted, "", &Default::default()) && filter(&[]).is_none());
     }
 }

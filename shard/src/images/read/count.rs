@@ -58,7 +58,7 @@ impl ImageState {
     /// Returns a command that deletes up to 1,000 images that satisfy a filter, in writable slots. It keeps images that change
     /// before it is applied. Fails unless the slots `owned` are writable.
     pub fn matching(&self, uid: u64, filter: &Filter, owned: &SlotSet) -> Result<DeleteRecords, StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, None, |now| now.index.select(filter))?;
+        let (snapshot, selection) = self.snapshot_with(uid, None, |now| now.satisfying(filter))?;
         snapshot.check_owned(owned)?;
         let (images, mut found) = (snapshot.images(), DeleteRecords::default());
         for doc in selection.keys() {

@@ -53,8 +53,8 @@ impl ImageState {
         uid: u64,
         options: &ListOptions<'_>,
     ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
+        let select = |now: Selecting| options.filter.map(|filter| now.satisfying(filter));
         if options.order.is_none() {
-            let select = |now: Selecting| options.filter.map(|filter| now.index.select(filter));
             let (snapshot, selection) = self.snapshot_with(uid, options.slots, select)?;
             if let Some(found) = ids_in_order(&snapshot, selection.as_ref(), options)? {
                 return Ok((snapshot, found));
@@ -62,8 +62,9 @@ impl ImageState {
         }
         self.snapshot_with(uid, options.slots, |now| {
             let is_wanted = &|id: &str| id.starts_with(options.id_prefix) && now.wants(id);
+            let selection = select(now);
             let asked =
-                PageOptions { filter: options.filter, is_wanted, after: options.after, count: options.count + 1 };
+                PageOptions { among: selection.as_ref(), is_wanted, after: options.after, count: options.count + 1 };
             let Some(order) = options.order else { return now.index.page_by_id(asked) };
             let attribute = if order.by_create_time { INSERTION } else { &order.attribute };
             now.index.page(Order { attribute, descending: order.descending }, asked)

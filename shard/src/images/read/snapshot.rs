@@ -1,12 +1,13 @@
 //! One collection at one moment, as far as a read may see it.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::schema::values::Values;
 use omma_common::slot::{SLOTS, SlotSet, slot_of};
-use omma_index::attributes::{AttributeIndex, Selection};
+use omma_index::attributes::{AttributeIndex, KeyOf, Selection};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use omma_proto::v1::Filter;
 
@@ -41,8 +42,10 @@ impl ImageState {
         let data = self.data();
         let (moment, selected) = data.moment_with(uid, |moment, index| {
             let only = slots_to_read(&moment.slots, slots)?;
-            let selected = select(Selecting { index, only: only.as_ref() });
-            Ok::<_, StateError>((only, selected))
+            let (images, failure) = (Images { table: &moment.table, collection: &moment.collection }, Cell::new(None));
+            let doc_of = |id: &str| images.doc_of(id).map_err(|error| failure.set(Some(error))).ok().flatten();
+            let selected = select(Selecting { index, only: only.as_ref(), doc_of: &doc_of });
+            failure.take().map_or(Ok((only, selected)), Err::<_, StateError>)
         })?;
         let (only, selected) = selected?;
         // A hash spreads the images evenly over slots.
@@ -62,6 +65,8 @@ impl ImageState {
 pub(crate) struct Selecting<'a> {
     pub(crate) index: &'a AttributeIndex,
     only: Option<&'a SlotSet>,
+    /// If it cannot read the store, taking the snapshot fails.
+    doc_of: KeyOf<'a>,
 }
 
 impl Selecting<'_> {
@@ -76,9 +81,14 @@ impl Selecting<'_> {
         self.index.select_any(&expiry.filter())
     }
 
+    /// The images that satisfy a caller's filter, whatever their slots and their expiry.
+    pub(crate) fn satisfying(self, filter: &Filter) -> Selection {
+        self.index.select_with(filter, self.doc_of)
+    }
+
     /// The images that satisfy a filter and that the read may return.
     pub(crate) fn select(self, filter: &Filter, expiry: Option<&Expiry>) -> Selection {
-        let mut selection = self.index.select(filter);
+        let mut selection = self.satisfying(filter);
         self.expired(expiry).iter().for_each(|expired| selection.remove_all(expired));
         if self.only.is_some() {
             self.index.retain_ids(&mut selection, |id| self.wants(id));

@@ -32,11 +32,12 @@ impl Expiry {
         let until = AttributeValue { kind: Some(Kind::TimestampValue(self.until)) };
         let range =
             RangeCondition { attribute: self.attribute.clone(), lower: None, upper: Some(Upper::AtMost(until)) };
-        Filter { condition: Some(Condition::Range(range)) }
+        Filter::from(Condition::Range(range))
     }
 
     /// Whether an image has expired. `values` must have its attributes.
     pub fn includes(&self, values: &Values) -> bool {
-        !self.attribute.is_empty() && matches(&self.filter(), &values::attributes_value(values, ATTRIBUTES).attributes)
+        !self.attribute.is_empty()
+            && matches(&self.filter(), "", &values::attributes_value(values, ATTRIBUTES).attributes)
     }
 }

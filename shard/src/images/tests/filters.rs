@@ -82,7 +82,7 @@ impl History {
     fn check(&mut self, state: &ImageState) {
         for i in 0..30 {
             let (query, filter) = (unit(&mut self.rng), filter(&mut self.rng, i % 3));
-            let satisfying = self.model.iter().filter(|(_, (_, attributes))| matches(&filter, attributes));
+            let satisfying = self.model.iter().filter(|(id, (_, attributes))| matches(&filter, id, attributes));
             let mut want: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(&query, v), id)).collect();
             want.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
             want.truncate(K);
@@ -134,7 +134,7 @@ pub(super) fn numbered(n: i64) -> Attributes {
 
 fn n_is(n: i64) -> Filter {
     let condition = EqualsCondition { attribute: "n".into(), value: Some(integer(n)) };
-    Filter { condition: Some(Condition::Equals(condition)) }
+    Filter::from(Condition::Equals(condition))
 }
 
 /// Restarts from a checkpoint, and from one that is damaged.

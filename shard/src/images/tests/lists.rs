@@ -52,7 +52,7 @@ fn sortable(value: Option<&AttributeValue>) -> Option<(u8, f64)> {
 fn check(history: &mut History, state: &ImageState) {
     for i in 0..30 {
         let filter = filter(&mut history.rng, i % 3);
-        let satisfying = || history.model.iter().filter(|(_, (_, attributes))| matches(&filter, attributes));
+        let satisfying = || history.model.iter().filter(|(id, (_, attributes))| matches(&filter, id, attributes));
         let (count, prefix) = (history.rng.random_range(1..40), ["", "i1", "i25"][i % 3]);
         let by_id = ListOptions { filter: Some(&filter), id_prefix: prefix, count, ..ListOptions::default() };
         let want: Vec<_> = satisfying().map(|(id, _)| id.clone()).filter(|id| id.starts_with(prefix)).collect();
@@ -100,7 +100,7 @@ fn check(history: &mut History, state: &ImageState) {
 fn collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &str, most: usize) {
     const K: usize = 12;
     let embedding = &unit(&mut history.rng);
-    let satisfying = history.model.iter().filter(|(_, (_, attributes))| matches(filter, attributes));
+    let satisfying = history.model.iter().filter(|(id, (_, attributes))| matches(filter, id, attributes));
     let mut all: Vec<(f32, &String)> = satisfying.map(|(id, (v, _))| (dot(embedding, v), id)).collect();
     all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
     let without: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();

@@ -17,7 +17,7 @@ fn values() -> impl Strategy<Value = Kind> {
 }
 
 fn options(after: &[u8], count: usize) -> PageOptions<'_> {
-    PageOptions { filter: None, is_wanted: &|_| true, after, count }
+    PageOptions { among: None, is_wanted: &|_| true, after, count }
 }
 
 proptest! {

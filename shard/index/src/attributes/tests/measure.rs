@@ -34,12 +34,12 @@ fn record(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
 fn price(from: f64, to: f64) -> Filter {
     let (lower, upper) = (Lower::AtLeast(value(Kind::FloatValue(from))), Upper::LessThan(value(Kind::FloatValue(to))));
     let range = RangeCondition { attribute: "price".into(), lower: Some(lower), upper: Some(upper) };
-    Filter { condition: Some(Condition::Range(range)) }
+    Filter::from(Condition::Range(range))
 }
 
 fn colour(name: &str) -> Filter {
     let value = Some(value(Kind::StringValue(name.into())));
-    Filter { condition: Some(Condition::Equals(EqualsCondition { attribute: "colour".into(), value })) }
+    Filter::from(Condition::Equals(EqualsCondition { attribute: "colour".into(), value }))
 }
 
 fn timed<T>(what: &str, times: u32, mut work: impl FnMut() -> T) -> T {

@@ -1,0 +1,72 @@
+//! Makes a page of hits: adds their thumbnails, keeps those that fit into the answer, and says where the search goes on.
+
+use std::collections::HashMap;
+
+use omma_common::error::ApiError;
+use omma_common::schema::built_in::THUMBNAIL;
+use omma_proto::v1 as pb;
+
+use super::{Options, PageToken};
+use crate::reads::{get, pages};
+use crate::router::GroupReader;
+
+/// A hit, with what later pages must know of it.
+#[derive(Debug, Clone)]
+pub(super) struct PageHit {
+    pub(super) hit: pb::Hit,
+    /// See `GroupHit.collapsed_by`.
+    pub(super) collapsed_by: Option<pb::AttributeValue>,
+}
+
+/// What a plan has found.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
+    pub(super) hits: Vec<PageHit>,
+    /// There are as many hits as were wanted, so more may follow.
+    pub(super) is_full: bool,
+    /// All else.
+    pub(super) response: pb::SearchResponse,
+}
+
+impl Found {
+    /// The page at `token`, with the first hits that fit into `room` bytes.
+    pub(crate) async fn page(
+        self,
+        reader: GroupReader<'_>,
+        options: Options<'_>,
+        token: PageToken,
+        room: usize,
+    ) -> Result<pb::SearchResponse, ApiError> {
+        let (Self { mut hits, is_full, response }, mut bytes, mut fitting) = (self, 0, 0);
+        for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
+            // Read only now: each group has sent many candidates that are no hits.
+            if options.include_thumbnail && bytes < room {
+                Box::pin(add_thumbnails(reader, some)).await?;
+            }
+            for PageHit { hit, .. } in &*some {
+                bytes += pages::bytes_of(hit);
+                fitting += usize::from(bytes <= room);
+            }
+        }
+        let truncated = fitting < hits.len();
+        hits.truncate(fitting);
+        let next_page_token = if is_full || truncated { token.after(&hits) } else { String::new() };
+        Ok(pb::SearchResponse {
+            hits: hits.into_iter().map(|one| one.hit).collect(),
+            next_page_token,
+            truncated,
+            ..response
+        })
+    }
+}
+
+async fn add_thumbnails(reader: GroupReader<'_>, hits: &mut [PageHit]) -> Result<(), ApiError> {
+    let ids = Vec::from_iter(hits.iter().map(|one| one.hit.id.clone()));
+    let images = get::images(reader, &ids, &[THUMBNAIL]).await?.into_iter();
+    let mut thumbnails: HashMap<_, _> =
+        images.filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?))).collect();
+    for PageHit { hit, .. } in hits {
+        hit.thumbnail = thumbnails.remove(&hit.id).unwrap_or_default().into();
+    }
+    Ok(())
+}

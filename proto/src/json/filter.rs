@@ -1,0 +1,219 @@
+//! A filter is a text, or an object: `{"text", "parameters"}`, `{"ids"}`, `{"all_of"}`, `{"any_of"}` or `{"not"}`.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::attribute::AttributeVisitor;
+use crate::v1::filter::Condition;
+use crate::v1::{AttributeValue, Filter, FilterList, IdCondition, ValueList};
+
+/// More parts and values than a filter may have. The API says what the real limits are.
+const MOST_PARTS: usize = 1 << 14;
+const FORM: &str = "a filter: a text, or an object with one of text (and parameters), ids, all_of, any_of and not";
+
+impl JsonSchema for Filter {
+    fn schema_name() -> Cow<'static, str> {
+        "Filter".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let (filters, value) = (generator.subschema_for::<Vec<Self>>(), generator.subschema_for::<AttributeValue>());
+        json_schema!({
+            "description": "A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text.",
+            "anyOf": [
+                { "type": "string", "examples": ["colour = 'red' and price < 10"] },
+                { "type": "object", "additionalProperties": false, "properties": {
+                    "text": { "type": "string" },
+                    "parameters": { "type": "object", "additionalProperties": { "anyOf": [value, { "type": "array", "items": value }] } },
+                    "ids": { "type": "array", "items": { "type": "string" } },
+                    "all_of": filters,
+                    "any_of": filters,
+                    "not": generator.subschema_for::<Self>(),
+                } },
+            ],
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Parameter {
+    One(AttributeValue),
+    List(Vec<AttributeValue>),
+}
+
+impl Serialize for Filter {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match &self.condition {
+            Some(Condition::Text(text)) if self.parameters.is_empty() && self.list_parameters.is_empty() => {
+                to.serialize_str(text)
+            }
+            Some(Condition::Text(text)) => {
+                let single = self.parameters.iter().map(|(name, value)| (name, Parameter::One(value.clone())));
+                let lists =
+                    self.list_parameters.iter().map(|(name, list)| (name, Parameter::List(list.values.clone())));
+                let mut object = to.serialize_map(Some(2))?;
+                object.serialize_entry("text", text)?;
+                object.serialize_entry("parameters", &std::collections::BTreeMap::from_iter(single.chain(lists)))?;
+                object.end()
+            }
+            Some(Condition::Ids(list)) => to.collect_map([("ids", &list.ids)]),
+            Some(Condition::AllOf(list)) => to.collect_map([("all_of", &list.filters)]),
+            Some(Condition::AnyOf(list)) => to.collect_map([("any_of", &list.filters)]),
+            Some(Condition::Not(part)) => to.collect_map([("not", part)]),
+            _ => to.serialize_str("(not given as a text)"),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Filter {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(FilterVisitor(&Cell::new(0)))
+    }
+}
+
+/// The number of parts of one filter so far. Each takes many times its bytes in memory.
+type Parts<'a> = &'a Cell<usize>;
+
+/// Counts a part, and lets a visitor read it.
+#[derive(Clone, Copy)]
+struct Counted<'a, V>(Parts<'a>, V);
+
+impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Counted<'_, V> {
+    type Value = V::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<V::Value, D::Error> {
+        if self.0.replace(self.0.get() + 1) >= MOST_PARTS {
+            return Err(D::Error::custom(format!("a filter has more than {MOST_PARTS} parts and values")));
+        }
+        from.deserialize_any(self.1)
+    }
+}
+
+struct ListVisitor<S>(S);
+
+impl<'de, S: DeserializeSeed<'de> + Copy> Visitor<'de> for ListVisitor<S> {
+    type Value = Vec<S::Value>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| list.next_element_seed(self.0).transpose()).collect()
+    }
+}
+
+#[derive(Deserialize)]
+struct Ids(#[serde(deserialize_with = "super::list_of::<_, _, MOST_PARTS>")] Vec<String>);
+
+#[derive(Clone, Copy)]
+struct FilterVisitor<'a>(Parts<'a>);
+
+impl<'de> Visitor<'de> for FilterVisitor<'_> {
+    type Value = Filter;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(FORM)
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Filter, E> {
+        Ok(Condition::Text(text.to_owned()).into())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Filter, A::Error> {
+        let (mut filter, part) = (Filter::default(), Counted(self.0, self));
+        let list = |object: &mut A| {
+            object.next_value_seed(Counted(self.0, ListVisitor(part))).map(|filters| FilterList { filters })
+        };
+        while let Some(name) = object.next_key::<String>()? {
+            filter.condition = Some(match (name.as_str(), &filter.condition) {
+                ("parameters", _) => {
+                    object.next_value_seed(Counted(self.0, ParametersVisitor(self.0, &mut filter)))?;
+                    continue;
+                }
+                ("text", None) => Condition::Text(object.next_value()?),
+                ("ids", None) => Condition::Ids(IdCondition { ids: object.next_value::<Ids>()?.0 }),
+                ("all_of", None) => Condition::AllOf(list(&mut object)?),
+                ("any_of", None) => Condition::AnyOf(list(&mut object)?),
+                ("not", None) => Condition::Not(Box::new(object.next_value_seed(part)?)),
+                _ => return Err(A::Error::custom(format!("\"{name:.40}\" does not belong here; expected {FORM}"))),
+            });
+        }
+        Ok(filter)
+    }
+}
+
+/// Adds parameters to a filter.
+struct ParametersVisitor<'a>(Parts<'a>, &'a mut Filter);
+
+impl<'de> Visitor<'de> for ParametersVisitor<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object with values and lists of values")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<(), A::Error> {
+        while let Some(name) = object.next_key()? {
+            match object.next_value_seed(Counted(self.0, ParameterVisitor(self.0)))? {
+                Parameter::One(value) => drop(self.1.parameters.insert(name, value)),
+                Parameter::List(values) => drop(self.1.list_parameters.insert(name, ValueList { values })),
+            }
+        }
+        Ok(())
+    }
+}
+
+struct ParameterVisitor<'a>(Parts<'a>);
+
+macro_rules! as_an_attribute {
+    ($($visit:ident($type:ty)),*) => {$(
+        fn $visit<E: Error>(self, value: $type) -> Result<Parameter, E> {
+            AttributeVisitor.$visit(value).map(Parameter::One)
+        }
+    )*};
+}
+
+impl<'de> Visitor<'de> for ParameterVisitor<'_> {
+    type Value = Parameter;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value like an attribute's, or a list of such values")
+    }
+
+    as_an_attribute!(visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_f64(f64), visit_str(&str));
+
+    fn visit_map<A: MapAccess<'de>>(self, time: A) -> Result<Parameter, A::Error> {
+        AttributeVisitor.visit_map(time).map(Parameter::One)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Parameter, A::Error> {
+        ListVisitor(Counted(self.0, AttributeVisitor)).visit_seq(list).map(Parameter::List)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_filter_is_written_as_it_was_read_and_nothing_of_it_is_ignored() {
+        let text =
+            json!({ "text": "a", "parameters": { "n": 1, "l": [1.5, "x"], "t": { "time": "2024-05-01T12:00:00Z" } } });
+        let given = json!({ "all_of": [text, { "not": { "ids": ["a"] } }, { "any_of": ["b = 1"] }] });
+        assert_eq!(json!(Filter::deserialize(&given).unwrap()), given);
+        let half = json!({ "text": "a", "parameters": { "l": vec![1; MOST_PARTS / 2] } });
+        for bad in [json!({ "text": "a", "ids": [] }), json!({ "allOf": [] }), json!({ "any_of": [half, half] })] {
+            assert!(Filter::deserialize(&bad).is_err());
+        }
+    }
+}
