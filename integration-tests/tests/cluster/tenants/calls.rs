@@ -45,6 +45,9 @@ pub(super) enum Call {
     Update,
     PutPicture,
     Search,
+    /// With a text of 2,000 values.
+    SearchWithLongFilter,
+    Describe,
     SearchByPicture,
     SearchByWords,
     /// A picture that is padded to 15 MiB.
@@ -108,6 +111,8 @@ impl Tenant {
             Call::Update => self.update(n).await?,
             Call::PutPicture => self.put(n, vec![picture_image("picture", picture()?)]).await?,
             Call::Search => _ = client.search(&collection, by_vector(&embedding(n)), 100).await?,
+            Call::SearchWithLongFilter => self.search_where(n, format!("n in ({}1)", "1,".repeat(1999))).await?,
+            Call::Describe => _ = client.count(&collection).await?,
             Call::SearchByPicture => _ = client.search(&collection, Target::Picture(picture()?), 1).await?,
             Call::SearchByWords => _ = client.search(&collection, Target::Text("dog".into()), 1).await?,
             Call::SendMuch => {
@@ -122,6 +127,13 @@ impl Tenant {
         let field = Some(Field { name: format!("field{n}"), ..field });
         let request = AddFieldRequest { collection: self.collection(n % COLLECTIONS), field, ..Default::default() };
         Ok(self.client(n).collections().add_field(request).await.map(drop)?)
+    }
+
+    async fn search_where(&self, n: usize, text: String) -> Result<()> {
+        let filter = Some(filter::Condition::Text(text).into());
+        let query = Some(Query { target: Some(by_vector(&embedding(n))), filter, ..Default::default() });
+        let request = SearchRequest { collection: self.collection(n % COLLECTIONS), query, ..Default::default() };
+        Ok(self.client(n).searches().search(request).await.map(drop)?)
     }
 
     async fn update(&self, n: usize) -> Result<()> {

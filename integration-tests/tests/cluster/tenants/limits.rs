@@ -57,6 +57,9 @@ const SHARED: &[Shared] = &[
     Shared { needs: (Call::Overwrite, COLLECTIONS), ..row("", Call::Update, 60) },
     // The reads, and the memory for their answers.
     row("", Call::Search, 60),
+    // The fields that a coordinator has decoded.
+    row("", Call::SearchWithLongFilter, 60),
+    row("", Call::Describe, 60),
     // The places, the memory and the threads of the encoder.
     row("", Call::PutPicture, 16),
     row("", Call::SearchByPicture, 16),
@@ -65,6 +68,14 @@ const SHARED: &[Shared] = &[
     Shared { needs: (Call::PutPicture, COLLECTIONS), ..row("", Call::FindDuplicates, COLLECTIONS) },
     Shared { needs: (Call::Put(48, 0), 1), ..row("", Call::Learn, 3) },
 ];
+
+#[test]
+fn the_walk_has_every_limit_that_the_manual_names() {
+    let flags = include_str!("../../../../docs/tenants.md").split('`').filter(|quoted| quoted.starts_with("--max-"));
+    let without_row = flags.filter(|flag| SHARED.iter().all(|shared| shared.refusal != *flag));
+    // The walk ends with this one.
+    assert_eq!(Vec::from_iter(without_row), ["--max-put-events"]);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_one_tenant_has_exhausted_another_can_still_use() -> Result<()> {
