@@ -30,6 +30,10 @@ const (
 	ErrImageNotFound Reason = "IMAGE_NOT_FOUND"
 	// The stored image is not the one that the put's `if_match` or `if_absent` expects.
 	ErrImageChanged Reason = "IMAGE_CHANGED"
+	// The stored image does not satisfy the update's `condition`.
+	ErrConditionNotMet Reason = "CONDITION_NOT_MET"
+	// Embeddings would replace an image that was stored as a picture, and the put lacks `drop_picture`.
+	ErrImageHasPicture Reason = "IMAGE_HAS_PICTURE"
 	// The collection has no field of this name.
 	ErrFieldNotFound Reason = "FIELD_NOT_FOUND"
 	// The collection has another field of this name, or of this model.

@@ -21,7 +21,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Selects images by their attributes. At most 8 levels deep, with 64 conditions and 64 KiB in total.
+// Selects images by their attributes and ids. At most 8 levels deep, with 64 conditions, 10,000 values or ids in its lists, and
+// 512 KiB in total. A parameter counts each time that it is used. The filter of a job may have 64 KiB, and no empty list or text.
 //
 // Values are compared by type. Strings, bools and timestamps only compare with values of the same type. Integers and
 // floats compare with each other by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal
@@ -40,9 +41,15 @@ type Filter struct {
 	//	*Filter_Not
 	//	*Filter_Text
 	//	*Filter_Within
-	Condition     isFilter_Condition `protobuf_oneof:"condition"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	//	*Filter_Ids
+	Condition isFilter_Condition `protobuf_oneof:"condition"`
+	// The value of each $name in this message's own text, without the "$": ASCII letters, digits and "_".
+	// A value is never read as a filter, so it needs no quotes.
+	Parameters map[string]*AttributeValue `protobuf:"bytes,11,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The same for the lists of "in $name". A list of strings may also be among the parameters.
+	ListParameters map[string]*ValueList `protobuf:"bytes,12,rep,name=list_parameters,json=listParameters,proto3" json:"list_parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Filter) Reset() {
@@ -163,6 +170,29 @@ func (x *Filter) GetWithin() *WithinCondition {
 	return nil
 }
 
+func (x *Filter) GetIds() *IdCondition {
+	if x != nil {
+		if x, ok := x.Condition.(*Filter_Ids); ok {
+			return x.Ids
+		}
+	}
+	return nil
+}
+
+func (x *Filter) GetParameters() map[string]*AttributeValue {
+	if x != nil {
+		return x.Parameters
+	}
+	return nil
+}
+
+func (x *Filter) GetListParameters() map[string]*ValueList {
+	if x != nil {
+		return x.ListParameters
+	}
+	return nil
+}
+
 type isFilter_Condition interface {
 	isFilter_Condition()
 }
@@ -199,13 +229,18 @@ type Filter_Not struct {
 }
 
 type Filter_Text struct {
-	// A whole filter as text, such as "colour = 'red' and price < 10"; not a part of another one. It has =, !=, <, <=, >,
-	// >=, between, in (…), exists(…), within … km of (…), and, or, not and parentheses. An empty text is no filter.
+	// A filter as text, such as "colour = 'red' and price < $most". It has =, !=, <, <=, >, >=, between, in (…), in $list,
+	// exists(…), within … km of (…), and, or, not and parentheses. The word id means the image's id. As a part of another filter,
+	// it cannot change what the other parts mean. An empty text is no filter: it may stand alone, or in all_of.
 	Text string `protobuf:"bytes,8,opt,name=text,proto3,oneof"`
 }
 
 type Filter_Within struct {
 	Within *WithinCondition `protobuf:"bytes,9,opt,name=within,proto3,oneof"`
+}
+
+type Filter_Ids struct {
+	Ids *IdCondition `protobuf:"bytes,10,opt,name=ids,proto3,oneof"`
 }
 
 func (*Filter_Equals) isFilter_Condition() {}
@@ -226,6 +261,98 @@ func (*Filter_Text) isFilter_Condition() {}
 
 func (*Filter_Within) isFilter_Condition() {}
 
+func (*Filter_Ids) isFilter_Condition() {}
+
+// Values of any type except lists of strings. It may be empty.
+type ValueList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Values        []*AttributeValue      `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ValueList) Reset() {
+	*x = ValueList{}
+	mi := &file_omma_v1_filter_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ValueList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ValueList) ProtoMessage() {}
+
+func (x *ValueList) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_filter_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
+func (*ValueList) Descriptor() ([]byte, []int) {
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ValueList) GetValues() []*AttributeValue {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+// The image has one of these ids. Without any, no image does.
+type IdCondition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdCondition) Reset() {
+	*x = IdCondition{}
+	mi := &file_omma_v1_filter_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdCondition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdCondition) ProtoMessage() {}
+
+func (x *IdCondition) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_filter_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdCondition.ProtoReflect.Descriptor instead.
+func (*IdCondition) Descriptor() ([]byte, []int) {
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *IdCondition) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 // 1 to 64 filters.
 type FilterList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -236,7 +363,7 @@ type FilterList struct {
 
 func (x *FilterList) Reset() {
 	*x = FilterList{}
-	mi := &file_omma_v1_filter_proto_msgTypes[1]
+	mi := &file_omma_v1_filter_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +375,7 @@ func (x *FilterList) String() string {
 func (*FilterList) ProtoMessage() {}
 
 func (x *FilterList) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[1]
+	mi := &file_omma_v1_filter_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +388,7 @@ func (x *FilterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterList.ProtoReflect.Descriptor instead.
 func (*FilterList) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{1}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FilterList) GetFilters() []*Filter {
@@ -283,7 +410,7 @@ type EqualsCondition struct {
 
 func (x *EqualsCondition) Reset() {
 	*x = EqualsCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[2]
+	mi := &file_omma_v1_filter_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +422,7 @@ func (x *EqualsCondition) String() string {
 func (*EqualsCondition) ProtoMessage() {}
 
 func (x *EqualsCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[2]
+	mi := &file_omma_v1_filter_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +435,7 @@ func (x *EqualsCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EqualsCondition.ProtoReflect.Descriptor instead.
 func (*EqualsCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{2}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *EqualsCondition) GetAttribute() string {
@@ -329,7 +456,7 @@ func (x *EqualsCondition) GetValue() *AttributeValue {
 type InCondition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// 1 to 256 values of any type except lists of strings.
+	// Of any type except lists of strings. Without any, the condition holds for no image.
 	Values        []*AttributeValue `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -337,7 +464,7 @@ type InCondition struct {
 
 func (x *InCondition) Reset() {
 	*x = InCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[3]
+	mi := &file_omma_v1_filter_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +476,7 @@ func (x *InCondition) String() string {
 func (*InCondition) ProtoMessage() {}
 
 func (x *InCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[3]
+	mi := &file_omma_v1_filter_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +489,7 @@ func (x *InCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InCondition.ProtoReflect.Descriptor instead.
 func (*InCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{3}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InCondition) GetAttribute() string {
@@ -403,7 +530,7 @@ type RangeCondition struct {
 
 func (x *RangeCondition) Reset() {
 	*x = RangeCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[4]
+	mi := &file_omma_v1_filter_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +542,7 @@ func (x *RangeCondition) String() string {
 func (*RangeCondition) ProtoMessage() {}
 
 func (x *RangeCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[4]
+	mi := &file_omma_v1_filter_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +555,7 @@ func (x *RangeCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCondition.ProtoReflect.Descriptor instead.
 func (*RangeCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{4}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RangeCondition) GetAttribute() string {
@@ -530,7 +657,7 @@ type ExistsCondition struct {
 
 func (x *ExistsCondition) Reset() {
 	*x = ExistsCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[5]
+	mi := &file_omma_v1_filter_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +669,7 @@ func (x *ExistsCondition) String() string {
 func (*ExistsCondition) ProtoMessage() {}
 
 func (x *ExistsCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[5]
+	mi := &file_omma_v1_filter_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +682,7 @@ func (x *ExistsCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExistsCondition.ProtoReflect.Descriptor instead.
 func (*ExistsCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{5}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExistsCondition) GetAttribute() string {
@@ -582,7 +709,7 @@ type WithinCondition struct {
 
 func (x *WithinCondition) Reset() {
 	*x = WithinCondition{}
-	mi := &file_omma_v1_filter_proto_msgTypes[6]
+	mi := &file_omma_v1_filter_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -594,7 +721,7 @@ func (x *WithinCondition) String() string {
 func (*WithinCondition) ProtoMessage() {}
 
 func (x *WithinCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_filter_proto_msgTypes[6]
+	mi := &file_omma_v1_filter_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -607,7 +734,7 @@ func (x *WithinCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithinCondition.ProtoReflect.Descriptor instead.
 func (*WithinCondition) Descriptor() ([]byte, []int) {
-	return file_omma_v1_filter_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_filter_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WithinCondition) GetAttribute() string {
@@ -642,7 +769,7 @@ var File_omma_v1_filter_proto protoreflect.FileDescriptor
 
 const file_omma_v1_filter_proto_rawDesc = "" +
 	"\n" +
-	"\x14omma/v1/filter.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\xa1\x03\n" +
+	"\x14omma/v1/filter.proto\x12\aomma.v1\x1a\x13omma/v1/types.proto\"\x89\x06\n" +
 	"\x06Filter\x122\n" +
 	"\x06equals\x18\x01 \x01(\v2\x18.omma.v1.EqualsConditionH\x00R\x06equals\x12&\n" +
 	"\x02in\x18\x02 \x01(\v2\x14.omma.v1.InConditionH\x00R\x02in\x12/\n" +
@@ -652,8 +779,24 @@ const file_omma_v1_filter_proto_rawDesc = "" +
 	"\x06any_of\x18\x06 \x01(\v2\x13.omma.v1.FilterListH\x00R\x05anyOf\x12#\n" +
 	"\x03not\x18\a \x01(\v2\x0f.omma.v1.FilterH\x00R\x03not\x12\x14\n" +
 	"\x04text\x18\b \x01(\tH\x00R\x04text\x122\n" +
-	"\x06within\x18\t \x01(\v2\x18.omma.v1.WithinConditionH\x00R\x06withinB\v\n" +
-	"\tcondition\"7\n" +
+	"\x06within\x18\t \x01(\v2\x18.omma.v1.WithinConditionH\x00R\x06within\x12(\n" +
+	"\x03ids\x18\n" +
+	" \x01(\v2\x14.omma.v1.IdConditionH\x00R\x03ids\x12?\n" +
+	"\n" +
+	"parameters\x18\v \x03(\v2\x1f.omma.v1.Filter.ParametersEntryR\n" +
+	"parameters\x12L\n" +
+	"\x0flist_parameters\x18\f \x03(\v2#.omma.v1.Filter.ListParametersEntryR\x0elistParameters\x1aV\n" +
+	"\x0fParametersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aU\n" +
+	"\x13ListParametersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12(\n" +
+	"\x05value\x18\x02 \x01(\v2\x12.omma.v1.ValueListR\x05value:\x028\x01B\v\n" +
+	"\tcondition\"<\n" +
+	"\tValueList\x12/\n" +
+	"\x06values\x18\x01 \x03(\v2\x17.omma.v1.AttributeValueR\x06values\"\x1f\n" +
+	"\vIdCondition\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"7\n" +
 	"\n" +
 	"FilterList\x12)\n" +
 	"\afilters\x18\x01 \x03(\v2\x0f.omma.v1.FilterR\afilters\"^\n" +
@@ -691,38 +834,48 @@ func file_omma_v1_filter_proto_rawDescGZIP() []byte {
 	return file_omma_v1_filter_proto_rawDescData
 }
 
-var file_omma_v1_filter_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_omma_v1_filter_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_omma_v1_filter_proto_goTypes = []any{
 	(*Filter)(nil),          // 0: omma.v1.Filter
-	(*FilterList)(nil),      // 1: omma.v1.FilterList
-	(*EqualsCondition)(nil), // 2: omma.v1.EqualsCondition
-	(*InCondition)(nil),     // 3: omma.v1.InCondition
-	(*RangeCondition)(nil),  // 4: omma.v1.RangeCondition
-	(*ExistsCondition)(nil), // 5: omma.v1.ExistsCondition
-	(*WithinCondition)(nil), // 6: omma.v1.WithinCondition
-	(*AttributeValue)(nil),  // 7: omma.v1.AttributeValue
+	(*ValueList)(nil),       // 1: omma.v1.ValueList
+	(*IdCondition)(nil),     // 2: omma.v1.IdCondition
+	(*FilterList)(nil),      // 3: omma.v1.FilterList
+	(*EqualsCondition)(nil), // 4: omma.v1.EqualsCondition
+	(*InCondition)(nil),     // 5: omma.v1.InCondition
+	(*RangeCondition)(nil),  // 6: omma.v1.RangeCondition
+	(*ExistsCondition)(nil), // 7: omma.v1.ExistsCondition
+	(*WithinCondition)(nil), // 8: omma.v1.WithinCondition
+	nil,                     // 9: omma.v1.Filter.ParametersEntry
+	nil,                     // 10: omma.v1.Filter.ListParametersEntry
+	(*AttributeValue)(nil),  // 11: omma.v1.AttributeValue
 }
 var file_omma_v1_filter_proto_depIdxs = []int32{
-	2,  // 0: omma.v1.Filter.equals:type_name -> omma.v1.EqualsCondition
-	3,  // 1: omma.v1.Filter.in:type_name -> omma.v1.InCondition
-	4,  // 2: omma.v1.Filter.range:type_name -> omma.v1.RangeCondition
-	5,  // 3: omma.v1.Filter.exists:type_name -> omma.v1.ExistsCondition
-	1,  // 4: omma.v1.Filter.all_of:type_name -> omma.v1.FilterList
-	1,  // 5: omma.v1.Filter.any_of:type_name -> omma.v1.FilterList
+	4,  // 0: omma.v1.Filter.equals:type_name -> omma.v1.EqualsCondition
+	5,  // 1: omma.v1.Filter.in:type_name -> omma.v1.InCondition
+	6,  // 2: omma.v1.Filter.range:type_name -> omma.v1.RangeCondition
+	7,  // 3: omma.v1.Filter.exists:type_name -> omma.v1.ExistsCondition
+	3,  // 4: omma.v1.Filter.all_of:type_name -> omma.v1.FilterList
+	3,  // 5: omma.v1.Filter.any_of:type_name -> omma.v1.FilterList
 	0,  // 6: omma.v1.Filter.not:type_name -> omma.v1.Filter
-	6,  // 7: omma.v1.Filter.within:type_name -> omma.v1.WithinCondition
-	0,  // 8: omma.v1.FilterList.filters:type_name -> omma.v1.Filter
-	7,  // 9: omma.v1.EqualsCondition.value:type_name -> omma.v1.AttributeValue
-	7,  // 10: omma.v1.InCondition.values:type_name -> omma.v1.AttributeValue
-	7,  // 11: omma.v1.RangeCondition.greater_than:type_name -> omma.v1.AttributeValue
-	7,  // 12: omma.v1.RangeCondition.at_least:type_name -> omma.v1.AttributeValue
-	7,  // 13: omma.v1.RangeCondition.less_than:type_name -> omma.v1.AttributeValue
-	7,  // 14: omma.v1.RangeCondition.at_most:type_name -> omma.v1.AttributeValue
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	8,  // 7: omma.v1.Filter.within:type_name -> omma.v1.WithinCondition
+	2,  // 8: omma.v1.Filter.ids:type_name -> omma.v1.IdCondition
+	9,  // 9: omma.v1.Filter.parameters:type_name -> omma.v1.Filter.ParametersEntry
+	10, // 10: omma.v1.Filter.list_parameters:type_name -> omma.v1.Filter.ListParametersEntry
+	11, // 11: omma.v1.ValueList.values:type_name -> omma.v1.AttributeValue
+	0,  // 12: omma.v1.FilterList.filters:type_name -> omma.v1.Filter
+	11, // 13: omma.v1.EqualsCondition.value:type_name -> omma.v1.AttributeValue
+	11, // 14: omma.v1.InCondition.values:type_name -> omma.v1.AttributeValue
+	11, // 15: omma.v1.RangeCondition.greater_than:type_name -> omma.v1.AttributeValue
+	11, // 16: omma.v1.RangeCondition.at_least:type_name -> omma.v1.AttributeValue
+	11, // 17: omma.v1.RangeCondition.less_than:type_name -> omma.v1.AttributeValue
+	11, // 18: omma.v1.RangeCondition.at_most:type_name -> omma.v1.AttributeValue
+	11, // 19: omma.v1.Filter.ParametersEntry.value:type_name -> omma.v1.AttributeValue
+	1,  // 20: omma.v1.Filter.ListParametersEntry.value:type_name -> omma.v1.ValueList
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_filter_proto_init() }
@@ -741,8 +894,9 @@ func file_omma_v1_filter_proto_init() {
 		(*Filter_Not)(nil),
 		(*Filter_Text)(nil),
 		(*Filter_Within)(nil),
+		(*Filter_Ids)(nil),
 	}
-	file_omma_v1_filter_proto_msgTypes[4].OneofWrappers = []any{
+	file_omma_v1_filter_proto_msgTypes[6].OneofWrappers = []any{
 		(*RangeCondition_GreaterThan)(nil),
 		(*RangeCondition_AtLeast)(nil),
 		(*RangeCondition_LessThan)(nil),
@@ -754,7 +908,7 @@ func file_omma_v1_filter_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_filter_proto_rawDesc), len(file_omma_v1_filter_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -21,14 +21,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Effect of a put.
+// Effect of a put or an update.
 type PutEffect int32
 
 const (
 	PutEffect_PUT_EFFECT_UNSPECIFIED PutEffect = 0
 	// There was no image with this id.
 	PutEffect_PUT_EFFECT_CREATED PutEffect = 1
-	// The image with this id was replaced.
+	// The image with this id was replaced, or updated.
 	PutEffect_PUT_EFFECT_REPLACED PutEffect = 2
 	// The same picture and attributes were already stored.
 	PutEffect_PUT_EFFECT_UNCHANGED PutEffect = 3
@@ -102,8 +102,8 @@ type NewImage struct {
 	// can only be for supplied fields. An image that gets its first picture, or the same one again, keeps those
 	// that the put leaves out.
 	Embeddings map[string]*Embedding `protobuf:"bytes,8,rep,name=embeddings,proto3" json:"embeddings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Changes only these parts of the stored image: "attributes", and supplied fields by their names. A part that this message
-	// lacks is removed. There must be no picture. IMAGE_NOT_FOUND if there is no such image.
+	// Changes only these supplied fields of the stored image, by their names. A field that this message lacks is removed. There
+	// must be neither a picture nor attributes, which UpdateAttributes changes. IMAGE_NOT_FOUND if there is no such image.
 	UpdateMask []string `protobuf:"bytes,9,rep,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// What the sender knows of the picture's file, such as its folder or the content of a sidecar: see
 	// Image.file_attributes for the names. These win over what the server reads. They need a picture, and stay while it does.
@@ -115,7 +115,10 @@ type NewImage struct {
 	Boxes []*BoundingBox `protobuf:"bytes,12,rep,name=boxes,proto3" json:"boxes,omitempty"`
 	// Renames an image: the Image.carry_over that it had under its old id, in this collection. If the picture is the same, the
 	// new image gets the old one's supplied embeddings, and what is known and decided about its duplicates.
-	CarryOver     []byte `protobuf:"bytes,13,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
+	CarryOver []byte `protobuf:"bytes,13,opt,name=carry_over,json=carryOver,proto3" json:"carry_over,omitempty"`
+	// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail, its digest and all else that came
+	// from the picture. Otherwise the error of such a put is IMAGE_HAS_PICTURE.
+	DropPicture   bool `protobuf:"varint,14,opt,name=drop_picture,json=dropPicture,proto3" json:"drop_picture,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +255,13 @@ func (x *NewImage) GetCarryOver() []byte {
 	return nil
 }
 
+func (x *NewImage) GetDropPicture() bool {
+	if x != nil {
+		return x.DropPicture
+	}
+	return false
+}
+
 type isNewImage_Content interface {
 	isNewImage_Content()
 }
@@ -279,7 +289,10 @@ type PutResult struct {
 	// Absent or code 0 if the image is stored.
 	Error *Status `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other.
-	Duplicates    []*Duplicate `protobuf:"bytes,4,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
+	Duplicates []*Duplicate `protobuf:"bytes,4,rep,name=duplicates,proto3" json:"duplicates,omitempty"`
+	// The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
+	// embeddings of another picture, or omma.thumbnail.
+	DroppedFields []string `protobuf:"bytes,5,rep,name=dropped_fields,json=droppedFields,proto3" json:"dropped_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -338,6 +351,13 @@ func (x *PutResult) GetError() *Status {
 func (x *PutResult) GetDuplicates() []*Duplicate {
 	if x != nil {
 		return x.Duplicates
+	}
+	return nil
+}
+
+func (x *PutResult) GetDroppedFields() []string {
+	if x != nil {
+		return x.DroppedFields
 	}
 	return nil
 }
@@ -616,6 +636,402 @@ func (x *IngestImagesResponse) GetCollectionUid() uint64 {
 	return 0
 }
 
+// A change of the attributes of one stored image.
+type AttributeUpdate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// IMAGE_NOT_FOUND if there is no such image, or it has expired; with if_match, IMAGE_CHANGED.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Attributes to add or overwrite. The limits of NewImage.attributes hold for all that the image has afterwards.
+	Set map[string]*AttributeValue `protobuf:"bytes,2,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Names of up to 64 attributes to remove, none of them in set. The image need not have them.
+	Remove []string `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Removes all attributes that are not in set.
+	RemoveOthers bool `protobuf:"varint,4,opt,name=remove_others,json=removeOthers,proto3" json:"remove_others,omitempty"`
+	// See NewImage.if_match.
+	IfMatch string `protobuf:"bytes,5,opt,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty"`
+	// Updates the image only if it satisfies this filter of up to 4 KiB, such as "revision < 7". Otherwise its error is
+	// CONDITION_NOT_MET.
+	Condition *Filter `protobuf:"bytes,6,opt,name=condition,proto3" json:"condition,omitempty"`
+	// File attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been stored as a picture.
+	FileAttributes map[string]*AttributeValue `protobuf:"bytes,7,rep,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *AttributeUpdate) Reset() {
+	*x = AttributeUpdate{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AttributeUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AttributeUpdate) ProtoMessage() {}
+
+func (x *AttributeUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AttributeUpdate.ProtoReflect.Descriptor instead.
+func (*AttributeUpdate) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AttributeUpdate) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AttributeUpdate) GetSet() map[string]*AttributeValue {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *AttributeUpdate) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *AttributeUpdate) GetRemoveOthers() bool {
+	if x != nil {
+		return x.RemoveOthers
+	}
+	return false
+}
+
+func (x *AttributeUpdate) GetIfMatch() string {
+	if x != nil {
+		return x.IfMatch
+	}
+	return ""
+}
+
+func (x *AttributeUpdate) GetCondition() *Filter {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
+}
+
+func (x *AttributeUpdate) GetFileAttributes() map[string]*AttributeValue {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return nil
+}
+
+type UpdateAttributesRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// 1 to 1000 updates with different ids. Their conditions may have 256 KiB in total.
+	Updates []*AttributeUpdate `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"`
+	// See PutImagesRequest.request_id.
+	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// See IngestImagesRequest.collection_uid.
+	CollectionUid uint64 `protobuf:"varint,4,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAttributesRequest) Reset() {
+	*x = UpdateAttributesRequest{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAttributesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAttributesRequest) ProtoMessage() {}
+
+func (x *UpdateAttributesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAttributesRequest.ProtoReflect.Descriptor instead.
+func (*UpdateAttributesRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UpdateAttributesRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *UpdateAttributesRequest) GetUpdates() []*AttributeUpdate {
+	if x != nil {
+		return x.Updates
+	}
+	return nil
+}
+
+func (x *UpdateAttributesRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *UpdateAttributesRequest) GetCollectionUid() uint64 {
+	if x != nil {
+		return x.CollectionUid
+	}
+	return 0
+}
+
+type UpdateAttributesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error.
+	Results       []*PutResult  `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	SessionToken  *SessionToken `protobuf:"bytes,2,opt,name=session_token,json=sessionToken,proto3" json:"session_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateAttributesResponse) Reset() {
+	*x = UpdateAttributesResponse{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateAttributesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateAttributesResponse) ProtoMessage() {}
+
+func (x *UpdateAttributesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateAttributesResponse.ProtoReflect.Descriptor instead.
+func (*UpdateAttributesResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *UpdateAttributesResponse) GetResults() []*PutResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *UpdateAttributesResponse) GetSessionToken() *SessionToken {
+	if x != nil {
+		return x.SessionToken
+	}
+	return nil
+}
+
+type UpdateMatchingImagesRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
+	// written while the job runs may or may not be updated.
+	Filter *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	// See AttributeUpdate.set and AttributeUpdate.remove.
+	Set    map[string]*AttributeValue `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Remove []string                   `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Updates all images. There must be no filter.
+	AllImages bool `protobuf:"varint,5,opt,name=all_images,json=allImages,proto3" json:"all_images,omitempty"`
+	// See DeleteMatchingImagesRequest.allow_unknown_attributes.
+	AllowUnknownAttributes bool `protobuf:"varint,6,opt,name=allow_unknown_attributes,json=allowUnknownAttributes,proto3" json:"allow_unknown_attributes,omitempty"`
+	// See IngestImagesRequest.collection_uid.
+	CollectionUid uint64 `protobuf:"varint,7,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
+	// See CreateCollectionRequest.request_id. A retry gets the job of the first call.
+	RequestId     string `protobuf:"bytes,8,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateMatchingImagesRequest) Reset() {
+	*x = UpdateMatchingImagesRequest{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateMatchingImagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateMatchingImagesRequest) ProtoMessage() {}
+
+func (x *UpdateMatchingImagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateMatchingImagesRequest.ProtoReflect.Descriptor instead.
+func (*UpdateMatchingImagesRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *UpdateMatchingImagesRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *UpdateMatchingImagesRequest) GetFilter() *Filter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *UpdateMatchingImagesRequest) GetSet() map[string]*AttributeValue {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *UpdateMatchingImagesRequest) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *UpdateMatchingImagesRequest) GetAllImages() bool {
+	if x != nil {
+		return x.AllImages
+	}
+	return false
+}
+
+func (x *UpdateMatchingImagesRequest) GetAllowUnknownAttributes() bool {
+	if x != nil {
+		return x.AllowUnknownAttributes
+	}
+	return false
+}
+
+func (x *UpdateMatchingImagesRequest) GetCollectionUid() uint64 {
+	if x != nil {
+		return x.CollectionUid
+	}
+	return 0
+}
+
+func (x *UpdateMatchingImagesRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type UpdateMatchingImagesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its done_count is the number of images that it has changed, and its skipped_count of those whose attributes would have
+	// exceeded a limit. Unless it is done, follow it with GetJob.
+	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Collection.uid of the collection that the call was about.
+	CollectionUid uint64 `protobuf:"varint,2,opt,name=collection_uid,json=collectionUid,proto3" json:"collection_uid,omitempty"`
+	// See ListImagesResponse.unknown_attributes.
+	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *UpdateMatchingImagesResponse) Reset() {
+	*x = UpdateMatchingImagesResponse{}
+	mi := &file_omma_v1_image_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateMatchingImagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateMatchingImagesResponse) ProtoMessage() {}
+
+func (x *UpdateMatchingImagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_image_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateMatchingImagesResponse.ProtoReflect.Descriptor instead.
+func (*UpdateMatchingImagesResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *UpdateMatchingImagesResponse) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *UpdateMatchingImagesResponse) GetCollectionUid() uint64 {
+	if x != nil {
+		return x.CollectionUid
+	}
+	return 0
+}
+
+func (x *UpdateMatchingImagesResponse) GetUnknownAttributes() []string {
+	if x != nil {
+		return x.UnknownAttributes
+	}
+	return nil
+}
+
 type GetImageRequest struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Collection        string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -630,7 +1046,7 @@ type GetImageRequest struct {
 
 func (x *GetImageRequest) Reset() {
 	*x = GetImageRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[6]
+	mi := &file_omma_v1_image_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +1058,7 @@ func (x *GetImageRequest) String() string {
 func (*GetImageRequest) ProtoMessage() {}
 
 func (x *GetImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[6]
+	mi := &file_omma_v1_image_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +1071,7 @@ func (x *GetImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetImageRequest.ProtoReflect.Descriptor instead.
 func (*GetImageRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{6}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetImageRequest) GetCollection() string {
@@ -709,7 +1125,7 @@ type GetImageResponse struct {
 
 func (x *GetImageResponse) Reset() {
 	*x = GetImageResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[7]
+	mi := &file_omma_v1_image_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +1137,7 @@ func (x *GetImageResponse) String() string {
 func (*GetImageResponse) ProtoMessage() {}
 
 func (x *GetImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[7]
+	mi := &file_omma_v1_image_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +1150,7 @@ func (x *GetImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetImageResponse.ProtoReflect.Descriptor instead.
 func (*GetImageResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{7}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetImageResponse) GetImage() *Image {
@@ -760,7 +1176,7 @@ type BatchGetImagesRequest struct {
 
 func (x *BatchGetImagesRequest) Reset() {
 	*x = BatchGetImagesRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[8]
+	mi := &file_omma_v1_image_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +1188,7 @@ func (x *BatchGetImagesRequest) String() string {
 func (*BatchGetImagesRequest) ProtoMessage() {}
 
 func (x *BatchGetImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[8]
+	mi := &file_omma_v1_image_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +1201,7 @@ func (x *BatchGetImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetImagesRequest.ProtoReflect.Descriptor instead.
 func (*BatchGetImagesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{8}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BatchGetImagesRequest) GetCollection() string {
@@ -840,14 +1256,16 @@ func (x *BatchGetImagesRequest) GetIncludeCarryOver() bool {
 type BatchGetImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the request, without those that do not exist.
-	Images        []*Image `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	Images []*Image `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	// The last ids of the request, if the answer had no room for their images. They may well exist: ask for them again.
+	RemainingIds  []string `protobuf:"bytes,2,rep,name=remaining_ids,json=remainingIds,proto3" json:"remaining_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BatchGetImagesResponse) Reset() {
 	*x = BatchGetImagesResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[9]
+	mi := &file_omma_v1_image_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +1277,7 @@ func (x *BatchGetImagesResponse) String() string {
 func (*BatchGetImagesResponse) ProtoMessage() {}
 
 func (x *BatchGetImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[9]
+	mi := &file_omma_v1_image_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,12 +1290,19 @@ func (x *BatchGetImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchGetImagesResponse.ProtoReflect.Descriptor instead.
 func (*BatchGetImagesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{9}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BatchGetImagesResponse) GetImages() []*Image {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *BatchGetImagesResponse) GetRemainingIds() []string {
+	if x != nil {
+		return x.RemainingIds
 	}
 	return nil
 }
@@ -899,7 +1324,7 @@ type DeleteImagesRequest struct {
 
 func (x *DeleteImagesRequest) Reset() {
 	*x = DeleteImagesRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[10]
+	mi := &file_omma_v1_image_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1336,7 @@ func (x *DeleteImagesRequest) String() string {
 func (*DeleteImagesRequest) ProtoMessage() {}
 
 func (x *DeleteImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[10]
+	mi := &file_omma_v1_image_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1349,7 @@ func (x *DeleteImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteImagesRequest.ProtoReflect.Descriptor instead.
 func (*DeleteImagesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{10}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteImagesRequest) GetCollection() string {
@@ -975,7 +1400,7 @@ type DeleteImagesResponse struct {
 
 func (x *DeleteImagesResponse) Reset() {
 	*x = DeleteImagesResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[11]
+	mi := &file_omma_v1_image_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1412,7 @@ func (x *DeleteImagesResponse) String() string {
 func (*DeleteImagesResponse) ProtoMessage() {}
 
 func (x *DeleteImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[11]
+	mi := &file_omma_v1_image_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1425,7 @@ func (x *DeleteImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteImagesResponse.ProtoReflect.Descriptor instead.
 func (*DeleteImagesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{11}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteImagesResponse) GetDeletedCount() uint32 {
@@ -1048,7 +1473,7 @@ type ListImagesRequest struct {
 
 func (x *ListImagesRequest) Reset() {
 	*x = ListImagesRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[12]
+	mi := &file_omma_v1_image_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1485,7 @@ func (x *ListImagesRequest) String() string {
 func (*ListImagesRequest) ProtoMessage() {}
 
 func (x *ListImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[12]
+	mi := &file_omma_v1_image_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1498,7 @@ func (x *ListImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImagesRequest.ProtoReflect.Descriptor instead.
 func (*ListImagesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{12}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListImagesRequest) GetCollection() string {
@@ -1160,7 +1585,7 @@ type ImageOrder struct {
 
 func (x *ImageOrder) Reset() {
 	*x = ImageOrder{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[13]
+	mi := &file_omma_v1_image_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1597,7 @@ func (x *ImageOrder) String() string {
 func (*ImageOrder) ProtoMessage() {}
 
 func (x *ImageOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[13]
+	mi := &file_omma_v1_image_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1610,7 @@ func (x *ImageOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageOrder.ProtoReflect.Descriptor instead.
 func (*ImageOrder) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{13}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ImageOrder) GetAttribute() string {
@@ -1216,13 +1641,15 @@ type ListImagesResponse struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// See SearchResponse.mistyped_attributes.
+	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListImagesResponse) Reset() {
 	*x = ListImagesResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[14]
+	mi := &file_omma_v1_image_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1661,7 @@ func (x *ListImagesResponse) String() string {
 func (*ListImagesResponse) ProtoMessage() {}
 
 func (x *ListImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[14]
+	mi := &file_omma_v1_image_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1674,7 @@ func (x *ListImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImagesResponse.ProtoReflect.Descriptor instead.
 func (*ListImagesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{14}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListImagesResponse) GetImages() []*Image {
@@ -1271,6 +1698,13 @@ func (x *ListImagesResponse) GetUnknownAttributes() []string {
 	return nil
 }
 
+func (x *ListImagesResponse) GetMistypedAttributes() []string {
+	if x != nil {
+		return x.MistypedAttributes
+	}
+	return nil
+}
+
 type CountImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
@@ -1288,7 +1722,7 @@ type CountImagesRequest struct {
 
 func (x *CountImagesRequest) Reset() {
 	*x = CountImagesRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[15]
+	mi := &file_omma_v1_image_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1734,7 @@ func (x *CountImagesRequest) String() string {
 func (*CountImagesRequest) ProtoMessage() {}
 
 func (x *CountImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[15]
+	mi := &file_omma_v1_image_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1747,7 @@ func (x *CountImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountImagesRequest.ProtoReflect.Descriptor instead.
 func (*CountImagesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{15}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CountImagesRequest) GetCollection() string {
@@ -1365,13 +1799,15 @@ type CountImagesResponse struct {
 	Attributes []*AttributeCounts `protobuf:"bytes,2,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
 	UnknownAttributes []string `protobuf:"bytes,3,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// See SearchResponse.mistyped_attributes.
+	MistypedAttributes []string `protobuf:"bytes,4,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *CountImagesResponse) Reset() {
 	*x = CountImagesResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[16]
+	mi := &file_omma_v1_image_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1819,7 @@ func (x *CountImagesResponse) String() string {
 func (*CountImagesResponse) ProtoMessage() {}
 
 func (x *CountImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[16]
+	mi := &file_omma_v1_image_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1832,7 @@ func (x *CountImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountImagesResponse.ProtoReflect.Descriptor instead.
 func (*CountImagesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{16}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CountImagesResponse) GetImageCount() uint64 {
@@ -1420,13 +1856,21 @@ func (x *CountImagesResponse) GetUnknownAttributes() []string {
 	return nil
 }
 
+func (x *CountImagesResponse) GetMistypedAttributes() []string {
+	if x != nil {
+		return x.MistypedAttributes
+	}
+	return nil
+}
+
 // Number of images for each value of an attribute. Each string of a list counts separately.
 type AttributeCounts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Attribute string                 `protobuf:"bytes,1,opt,name=attribute,proto3" json:"attribute,omitempty"`
 	// Most frequent first.
 	Values []*ValueCount `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
-	// There are more values. If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+	// There are more values than were asked for, or than fit into the answer.
+	// If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
 	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1434,7 +1878,7 @@ type AttributeCounts struct {
 
 func (x *AttributeCounts) Reset() {
 	*x = AttributeCounts{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[17]
+	mi := &file_omma_v1_image_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1890,7 @@ func (x *AttributeCounts) String() string {
 func (*AttributeCounts) ProtoMessage() {}
 
 func (x *AttributeCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[17]
+	mi := &file_omma_v1_image_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1903,7 @@ func (x *AttributeCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributeCounts.ProtoReflect.Descriptor instead.
 func (*AttributeCounts) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{17}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AttributeCounts) GetAttribute() string {
@@ -1493,7 +1937,7 @@ type ValueCount struct {
 
 func (x *ValueCount) Reset() {
 	*x = ValueCount{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[18]
+	mi := &file_omma_v1_image_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1949,7 @@ func (x *ValueCount) String() string {
 func (*ValueCount) ProtoMessage() {}
 
 func (x *ValueCount) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[18]
+	mi := &file_omma_v1_image_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1962,7 @@ func (x *ValueCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueCount.ProtoReflect.Descriptor instead.
 func (*ValueCount) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ValueCount) GetValue() *AttributeValue {
@@ -1553,7 +1997,7 @@ type DeleteMatchingImagesRequest struct {
 
 func (x *DeleteMatchingImagesRequest) Reset() {
 	*x = DeleteMatchingImagesRequest{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[19]
+	mi := &file_omma_v1_image_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +2009,7 @@ func (x *DeleteMatchingImagesRequest) String() string {
 func (*DeleteMatchingImagesRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[19]
+	mi := &file_omma_v1_image_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +2022,7 @@ func (x *DeleteMatchingImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingImagesRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingImagesRequest) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteMatchingImagesRequest) GetCollection() string {
@@ -1630,7 +2074,7 @@ type DeleteMatchingImagesResponse struct {
 
 func (x *DeleteMatchingImagesResponse) Reset() {
 	*x = DeleteMatchingImagesResponse{}
-	mi := &file_omma_v1_image_service_proto_msgTypes[20]
+	mi := &file_omma_v1_image_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +2086,7 @@ func (x *DeleteMatchingImagesResponse) String() string {
 func (*DeleteMatchingImagesResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_image_service_proto_msgTypes[20]
+	mi := &file_omma_v1_image_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +2099,7 @@ func (x *DeleteMatchingImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingImagesResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingImagesResponse) Descriptor() ([]byte, []int) {
-	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_image_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteMatchingImagesResponse) GetJob() *Job {
@@ -1683,7 +2127,7 @@ var File_omma_v1_image_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
-	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xbb\x06\n" +
+	"\x1bomma/v1/image_service.proto\x12\aomma.v1\x1a\x16omma/v1/relation.proto\x1a\x14omma/v1/filter.proto\x1a\x19omma/v1/job_service.proto\x1a\x13omma/v1/types.proto\"\xde\x06\n" +
 	"\bNewImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\apicture\x18\x02 \x01(\fH\x00R\apicture\x122\n" +
@@ -1704,7 +2148,8 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x0ffind_duplicates\x18\v \x01(\bR\x0efindDuplicates\x12*\n" +
 	"\x05boxes\x18\f \x03(\v2\x14.omma.v1.BoundingBoxR\x05boxes\x12\x1d\n" +
 	"\n" +
-	"carry_over\x18\r \x01(\fR\tcarryOver\x1aV\n" +
+	"carry_over\x18\r \x01(\fR\tcarryOver\x12!\n" +
+	"\fdrop_picture\x18\x0e \x01(\bR\vdropPicture\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aQ\n" +
@@ -1714,14 +2159,15 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x13FileAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\t\n" +
-	"\acontent\"\xa2\x01\n" +
+	"\acontent\"\xc9\x01\n" +
 	"\tPutResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x06effect\x18\x02 \x01(\x0e2\x12.omma.v1.PutEffectR\x06effect\x12%\n" +
 	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error\x122\n" +
 	"\n" +
 	"duplicates\x18\x04 \x03(\v2\x12.omma.v1.DuplicateR\n" +
-	"duplicates\"|\n" +
+	"duplicates\x12%\n" +
+	"\x0edropped_fields\x18\x05 \x03(\tR\rdroppedFields\"|\n" +
 	"\x10PutImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1745,7 +2191,52 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12*\n" +
 	"\x06result\x18\x02 \x01(\v2\x12.omma.v1.PutResultR\x06result\x12:\n" +
 	"\rsession_token\x18\x03 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\x12%\n" +
-	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\x93\x02\n" +
+	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\xe1\x03\n" +
+	"\x0fAttributeUpdate\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x123\n" +
+	"\x03set\x18\x02 \x03(\v2!.omma.v1.AttributeUpdate.SetEntryR\x03set\x12\x16\n" +
+	"\x06remove\x18\x03 \x03(\tR\x06remove\x12#\n" +
+	"\rremove_others\x18\x04 \x01(\bR\fremoveOthers\x12\x19\n" +
+	"\bif_match\x18\x05 \x01(\tR\aifMatch\x12-\n" +
+	"\tcondition\x18\x06 \x01(\v2\x0f.omma.v1.FilterR\tcondition\x12U\n" +
+	"\x0ffile_attributes\x18\a \x03(\v2,.omma.v1.AttributeUpdate.FileAttributesEntryR\x0efileAttributes\x1aO\n" +
+	"\bSetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
+	"\x13FileAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"\xb3\x01\n" +
+	"\x17UpdateAttributesRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x122\n" +
+	"\aupdates\x18\x02 \x03(\v2\x18.omma.v1.AttributeUpdateR\aupdates\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x03 \x01(\tR\trequestId\x12%\n" +
+	"\x0ecollection_uid\x18\x04 \x01(\x04R\rcollectionUid\"\x84\x01\n" +
+	"\x18UpdateAttributesResponse\x12,\n" +
+	"\aresults\x18\x01 \x03(\v2\x12.omma.v1.PutResultR\aresults\x12:\n" +
+	"\rsession_token\x18\x02 \x01(\v2\x15.omma.v1.SessionTokenR\fsessionToken\"\xaf\x03\n" +
+	"\x1bUpdateMatchingImagesRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12'\n" +
+	"\x06filter\x18\x02 \x01(\v2\x0f.omma.v1.FilterR\x06filter\x12?\n" +
+	"\x03set\x18\x03 \x03(\v2-.omma.v1.UpdateMatchingImagesRequest.SetEntryR\x03set\x12\x16\n" +
+	"\x06remove\x18\x04 \x03(\tR\x06remove\x12\x1d\n" +
+	"\n" +
+	"all_images\x18\x05 \x01(\bR\tallImages\x128\n" +
+	"\x18allow_unknown_attributes\x18\x06 \x01(\bR\x16allowUnknownAttributes\x12%\n" +
+	"\x0ecollection_uid\x18\a \x01(\x04R\rcollectionUid\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\b \x01(\tR\trequestId\x1aO\n" +
+	"\bSetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\"\x94\x01\n" +
+	"\x1cUpdateMatchingImagesResponse\x12\x1e\n" +
+	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job\x12%\n" +
+	"\x0ecollection_uid\x18\x02 \x01(\x04R\rcollectionUid\x12-\n" +
+	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\"\x93\x02\n" +
 	"\x0fGetImageRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1766,9 +2257,10 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x05 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12+\n" +
 	"\x11include_thumbnail\x18\x06 \x01(\bR\x10includeThumbnail\x12,\n" +
-	"\x12include_carry_over\x18\a \x01(\bR\x10includeCarryOver\"@\n" +
+	"\x12include_carry_over\x18\a \x01(\bR\x10includeCarryOver\"e\n" +
 	"\x16BatchGetImagesResponse\x12&\n" +
-	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\"\x8f\x02\n" +
+	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12#\n" +
+	"\rremaining_ids\x18\x02 \x03(\tR\fremainingIds\"\x8f\x02\n" +
 	"\x13DeleteImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1806,11 +2298,12 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
 	"descending\x18\x02 \x01(\bR\n" +
 	"descending\x12$\n" +
-	"\x0eby_create_time\x18\x03 \x01(\bR\fbyCreateTime\"\x93\x01\n" +
+	"\x0eby_create_time\x18\x03 \x01(\bR\fbyCreateTime\"\xc4\x01\n" +
 	"\x12ListImagesResponse\x12&\n" +
 	"\x06images\x18\x01 \x03(\v2\x0e.omma.v1.ImageR\x06images\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12-\n" +
-	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\"\x92\x02\n" +
+	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12/\n" +
+	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\"\x92\x02\n" +
 	"\x12CountImagesRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1822,14 +2315,15 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\n" +
 	"max_values\x18\x04 \x01(\rR\tmaxValues\x126\n" +
 	"\vconsistency\x18\x05 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
-	"\x0esession_tokens\x18\x06 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\"\x9f\x01\n" +
+	"\x0esession_tokens\x18\x06 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\"\xd0\x01\n" +
 	"\x13CountImagesResponse\x12\x1f\n" +
 	"\vimage_count\x18\x01 \x01(\x04R\n" +
 	"imageCount\x128\n" +
 	"\n" +
 	"attributes\x18\x02 \x03(\v2\x18.omma.v1.AttributeCountsR\n" +
 	"attributes\x12-\n" +
-	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\"z\n" +
+	"\x12unknown_attributes\x18\x03 \x03(\tR\x11unknownAttributes\x12/\n" +
+	"\x13mistyped_attributes\x18\x04 \x03(\tR\x12mistypedAttributes\"z\n" +
 	"\x0fAttributeCounts\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12+\n" +
 	"\x06values\x18\x02 \x03(\v2\x13.omma.v1.ValueCountR\x06values\x12\x1c\n" +
@@ -1856,10 +2350,12 @@ const file_omma_v1_image_service_proto_rawDesc = "" +
 	"\x16PUT_EFFECT_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12PUT_EFFECT_CREATED\x10\x01\x12\x17\n" +
 	"\x13PUT_EFFECT_REPLACED\x10\x02\x12\x18\n" +
-	"\x14PUT_EFFECT_UNCHANGED\x10\x032\xfa\x04\n" +
+	"\x14PUT_EFFECT_UNCHANGED\x10\x032\xb8\x06\n" +
 	"\fImageService\x12B\n" +
 	"\tPutImages\x12\x19.omma.v1.PutImagesRequest\x1a\x1a.omma.v1.PutImagesResponse\x12O\n" +
-	"\fIngestImages\x12\x1c.omma.v1.IngestImagesRequest\x1a\x1d.omma.v1.IngestImagesResponse(\x010\x01\x12?\n" +
+	"\fIngestImages\x12\x1c.omma.v1.IngestImagesRequest\x1a\x1d.omma.v1.IngestImagesResponse(\x010\x01\x12W\n" +
+	"\x10UpdateAttributes\x12 .omma.v1.UpdateAttributesRequest\x1a!.omma.v1.UpdateAttributesResponse\x12c\n" +
+	"\x14UpdateMatchingImages\x12$.omma.v1.UpdateMatchingImagesRequest\x1a%.omma.v1.UpdateMatchingImagesResponse\x12?\n" +
 	"\bGetImage\x12\x18.omma.v1.GetImageRequest\x1a\x19.omma.v1.GetImageResponse\x12Q\n" +
 	"\x0eBatchGetImages\x12\x1e.omma.v1.BatchGetImagesRequest\x1a\x1f.omma.v1.BatchGetImagesResponse\x12K\n" +
 	"\fDeleteImages\x12\x1c.omma.v1.DeleteImagesRequest\x1a\x1d.omma.v1.DeleteImagesResponse\x12E\n" +
@@ -1881,7 +2377,7 @@ func file_omma_v1_image_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_image_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_omma_v1_image_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_omma_v1_image_service_proto_goTypes = []any{
 	(PutEffect)(0),                       // 0: omma.v1.PutEffect
 	(*NewImage)(nil),                     // 1: omma.v1.NewImage
@@ -1890,96 +2386,120 @@ var file_omma_v1_image_service_proto_goTypes = []any{
 	(*PutImagesResponse)(nil),            // 4: omma.v1.PutImagesResponse
 	(*IngestImagesRequest)(nil),          // 5: omma.v1.IngestImagesRequest
 	(*IngestImagesResponse)(nil),         // 6: omma.v1.IngestImagesResponse
-	(*GetImageRequest)(nil),              // 7: omma.v1.GetImageRequest
-	(*GetImageResponse)(nil),             // 8: omma.v1.GetImageResponse
-	(*BatchGetImagesRequest)(nil),        // 9: omma.v1.BatchGetImagesRequest
-	(*BatchGetImagesResponse)(nil),       // 10: omma.v1.BatchGetImagesResponse
-	(*DeleteImagesRequest)(nil),          // 11: omma.v1.DeleteImagesRequest
-	(*DeleteImagesResponse)(nil),         // 12: omma.v1.DeleteImagesResponse
-	(*ListImagesRequest)(nil),            // 13: omma.v1.ListImagesRequest
-	(*ImageOrder)(nil),                   // 14: omma.v1.ImageOrder
-	(*ListImagesResponse)(nil),           // 15: omma.v1.ListImagesResponse
-	(*CountImagesRequest)(nil),           // 16: omma.v1.CountImagesRequest
-	(*CountImagesResponse)(nil),          // 17: omma.v1.CountImagesResponse
-	(*AttributeCounts)(nil),              // 18: omma.v1.AttributeCounts
-	(*ValueCount)(nil),                   // 19: omma.v1.ValueCount
-	(*DeleteMatchingImagesRequest)(nil),  // 20: omma.v1.DeleteMatchingImagesRequest
-	(*DeleteMatchingImagesResponse)(nil), // 21: omma.v1.DeleteMatchingImagesResponse
-	nil,                                  // 22: omma.v1.NewImage.AttributesEntry
-	nil,                                  // 23: omma.v1.NewImage.EmbeddingsEntry
-	nil,                                  // 24: omma.v1.NewImage.FileAttributesEntry
-	nil,                                  // 25: omma.v1.DeleteImagesRequest.IfMatchEntry
-	(*Embedding)(nil),                    // 26: omma.v1.Embedding
-	(*BoundingBox)(nil),                  // 27: omma.v1.BoundingBox
-	(*Status)(nil),                       // 28: omma.v1.Status
-	(*Duplicate)(nil),                    // 29: omma.v1.Duplicate
-	(*SessionToken)(nil),                 // 30: omma.v1.SessionToken
-	(Consistency)(0),                     // 31: omma.v1.Consistency
-	(*Image)(nil),                        // 32: omma.v1.Image
-	(*Filter)(nil),                       // 33: omma.v1.Filter
-	(*AttributeValue)(nil),               // 34: omma.v1.AttributeValue
-	(*Job)(nil),                          // 35: omma.v1.Job
+	(*AttributeUpdate)(nil),              // 7: omma.v1.AttributeUpdate
+	(*UpdateAttributesRequest)(nil),      // 8: omma.v1.UpdateAttributesRequest
+	(*UpdateAttributesResponse)(nil),     // 9: omma.v1.UpdateAttributesResponse
+	(*UpdateMatchingImagesRequest)(nil),  // 10: omma.v1.UpdateMatchingImagesRequest
+	(*UpdateMatchingImagesResponse)(nil), // 11: omma.v1.UpdateMatchingImagesResponse
+	(*GetImageRequest)(nil),              // 12: omma.v1.GetImageRequest
+	(*GetImageResponse)(nil),             // 13: omma.v1.GetImageResponse
+	(*BatchGetImagesRequest)(nil),        // 14: omma.v1.BatchGetImagesRequest
+	(*BatchGetImagesResponse)(nil),       // 15: omma.v1.BatchGetImagesResponse
+	(*DeleteImagesRequest)(nil),          // 16: omma.v1.DeleteImagesRequest
+	(*DeleteImagesResponse)(nil),         // 17: omma.v1.DeleteImagesResponse
+	(*ListImagesRequest)(nil),            // 18: omma.v1.ListImagesRequest
+	(*ImageOrder)(nil),                   // 19: omma.v1.ImageOrder
+	(*ListImagesResponse)(nil),           // 20: omma.v1.ListImagesResponse
+	(*CountImagesRequest)(nil),           // 21: omma.v1.CountImagesRequest
+	(*CountImagesResponse)(nil),          // 22: omma.v1.CountImagesResponse
+	(*AttributeCounts)(nil),              // 23: omma.v1.AttributeCounts
+	(*ValueCount)(nil),                   // 24: omma.v1.ValueCount
+	(*DeleteMatchingImagesRequest)(nil),  // 25: omma.v1.DeleteMatchingImagesRequest
+	(*DeleteMatchingImagesResponse)(nil), // 26: omma.v1.DeleteMatchingImagesResponse
+	nil,                                  // 27: omma.v1.NewImage.AttributesEntry
+	nil,                                  // 28: omma.v1.NewImage.EmbeddingsEntry
+	nil,                                  // 29: omma.v1.NewImage.FileAttributesEntry
+	nil,                                  // 30: omma.v1.AttributeUpdate.SetEntry
+	nil,                                  // 31: omma.v1.AttributeUpdate.FileAttributesEntry
+	nil,                                  // 32: omma.v1.UpdateMatchingImagesRequest.SetEntry
+	nil,                                  // 33: omma.v1.DeleteImagesRequest.IfMatchEntry
+	(*Embedding)(nil),                    // 34: omma.v1.Embedding
+	(*BoundingBox)(nil),                  // 35: omma.v1.BoundingBox
+	(*Status)(nil),                       // 36: omma.v1.Status
+	(*Duplicate)(nil),                    // 37: omma.v1.Duplicate
+	(*SessionToken)(nil),                 // 38: omma.v1.SessionToken
+	(*Filter)(nil),                       // 39: omma.v1.Filter
+	(*Job)(nil),                          // 40: omma.v1.Job
+	(Consistency)(0),                     // 41: omma.v1.Consistency
+	(*Image)(nil),                        // 42: omma.v1.Image
+	(*AttributeValue)(nil),               // 43: omma.v1.AttributeValue
 }
 var file_omma_v1_image_service_proto_depIdxs = []int32{
-	26, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
-	22, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
-	23, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
-	24, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
-	27, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
+	34, // 0: omma.v1.NewImage.embedding:type_name -> omma.v1.Embedding
+	27, // 1: omma.v1.NewImage.attributes:type_name -> omma.v1.NewImage.AttributesEntry
+	28, // 2: omma.v1.NewImage.embeddings:type_name -> omma.v1.NewImage.EmbeddingsEntry
+	29, // 3: omma.v1.NewImage.file_attributes:type_name -> omma.v1.NewImage.FileAttributesEntry
+	35, // 4: omma.v1.NewImage.boxes:type_name -> omma.v1.BoundingBox
 	0,  // 5: omma.v1.PutResult.effect:type_name -> omma.v1.PutEffect
-	28, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
-	29, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
+	36, // 6: omma.v1.PutResult.error:type_name -> omma.v1.Status
+	37, // 7: omma.v1.PutResult.duplicates:type_name -> omma.v1.Duplicate
 	1,  // 8: omma.v1.PutImagesRequest.images:type_name -> omma.v1.NewImage
 	2,  // 9: omma.v1.PutImagesResponse.results:type_name -> omma.v1.PutResult
-	30, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	38, // 10: omma.v1.PutImagesResponse.session_token:type_name -> omma.v1.SessionToken
 	1,  // 11: omma.v1.IngestImagesRequest.image:type_name -> omma.v1.NewImage
 	2,  // 12: omma.v1.IngestImagesResponse.result:type_name -> omma.v1.PutResult
-	30, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	31, // 14: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 15: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
-	32, // 16: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
-	31, // 17: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 18: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	32, // 19: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
-	25, // 20: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
-	30, // 21: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
-	33, // 22: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
-	14, // 23: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
-	31, // 24: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 25: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	32, // 26: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
-	33, // 27: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
-	31, // 28: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
-	30, // 29: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
-	18, // 30: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
-	19, // 31: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
-	34, // 32: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
-	33, // 33: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
-	35, // 34: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
-	34, // 35: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	26, // 36: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
-	34, // 37: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	3,  // 38: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
-	5,  // 39: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
-	7,  // 40: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
-	9,  // 41: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
-	11, // 42: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
-	13, // 43: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
-	16, // 44: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
-	20, // 45: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
-	4,  // 46: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
-	6,  // 47: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
-	8,  // 48: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
-	10, // 49: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
-	12, // 50: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
-	15, // 51: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
-	17, // 52: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
-	21, // 53: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
-	46, // [46:54] is the sub-list for method output_type
-	38, // [38:46] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	38, // 13: omma.v1.IngestImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	30, // 14: omma.v1.AttributeUpdate.set:type_name -> omma.v1.AttributeUpdate.SetEntry
+	39, // 15: omma.v1.AttributeUpdate.condition:type_name -> omma.v1.Filter
+	31, // 16: omma.v1.AttributeUpdate.file_attributes:type_name -> omma.v1.AttributeUpdate.FileAttributesEntry
+	7,  // 17: omma.v1.UpdateAttributesRequest.updates:type_name -> omma.v1.AttributeUpdate
+	2,  // 18: omma.v1.UpdateAttributesResponse.results:type_name -> omma.v1.PutResult
+	38, // 19: omma.v1.UpdateAttributesResponse.session_token:type_name -> omma.v1.SessionToken
+	39, // 20: omma.v1.UpdateMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	32, // 21: omma.v1.UpdateMatchingImagesRequest.set:type_name -> omma.v1.UpdateMatchingImagesRequest.SetEntry
+	40, // 22: omma.v1.UpdateMatchingImagesResponse.job:type_name -> omma.v1.Job
+	41, // 23: omma.v1.GetImageRequest.consistency:type_name -> omma.v1.Consistency
+	38, // 24: omma.v1.GetImageRequest.session_tokens:type_name -> omma.v1.SessionToken
+	42, // 25: omma.v1.GetImageResponse.image:type_name -> omma.v1.Image
+	41, // 26: omma.v1.BatchGetImagesRequest.consistency:type_name -> omma.v1.Consistency
+	38, // 27: omma.v1.BatchGetImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	42, // 28: omma.v1.BatchGetImagesResponse.images:type_name -> omma.v1.Image
+	33, // 29: omma.v1.DeleteImagesRequest.if_match:type_name -> omma.v1.DeleteImagesRequest.IfMatchEntry
+	38, // 30: omma.v1.DeleteImagesResponse.session_token:type_name -> omma.v1.SessionToken
+	39, // 31: omma.v1.ListImagesRequest.filter:type_name -> omma.v1.Filter
+	19, // 32: omma.v1.ListImagesRequest.order:type_name -> omma.v1.ImageOrder
+	41, // 33: omma.v1.ListImagesRequest.consistency:type_name -> omma.v1.Consistency
+	38, // 34: omma.v1.ListImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	42, // 35: omma.v1.ListImagesResponse.images:type_name -> omma.v1.Image
+	39, // 36: omma.v1.CountImagesRequest.filter:type_name -> omma.v1.Filter
+	41, // 37: omma.v1.CountImagesRequest.consistency:type_name -> omma.v1.Consistency
+	38, // 38: omma.v1.CountImagesRequest.session_tokens:type_name -> omma.v1.SessionToken
+	23, // 39: omma.v1.CountImagesResponse.attributes:type_name -> omma.v1.AttributeCounts
+	24, // 40: omma.v1.AttributeCounts.values:type_name -> omma.v1.ValueCount
+	43, // 41: omma.v1.ValueCount.value:type_name -> omma.v1.AttributeValue
+	39, // 42: omma.v1.DeleteMatchingImagesRequest.filter:type_name -> omma.v1.Filter
+	40, // 43: omma.v1.DeleteMatchingImagesResponse.job:type_name -> omma.v1.Job
+	43, // 44: omma.v1.NewImage.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	34, // 45: omma.v1.NewImage.EmbeddingsEntry.value:type_name -> omma.v1.Embedding
+	43, // 46: omma.v1.NewImage.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	43, // 47: omma.v1.AttributeUpdate.SetEntry.value:type_name -> omma.v1.AttributeValue
+	43, // 48: omma.v1.AttributeUpdate.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	43, // 49: omma.v1.UpdateMatchingImagesRequest.SetEntry.value:type_name -> omma.v1.AttributeValue
+	3,  // 50: omma.v1.ImageService.PutImages:input_type -> omma.v1.PutImagesRequest
+	5,  // 51: omma.v1.ImageService.IngestImages:input_type -> omma.v1.IngestImagesRequest
+	8,  // 52: omma.v1.ImageService.UpdateAttributes:input_type -> omma.v1.UpdateAttributesRequest
+	10, // 53: omma.v1.ImageService.UpdateMatchingImages:input_type -> omma.v1.UpdateMatchingImagesRequest
+	12, // 54: omma.v1.ImageService.GetImage:input_type -> omma.v1.GetImageRequest
+	14, // 55: omma.v1.ImageService.BatchGetImages:input_type -> omma.v1.BatchGetImagesRequest
+	16, // 56: omma.v1.ImageService.DeleteImages:input_type -> omma.v1.DeleteImagesRequest
+	18, // 57: omma.v1.ImageService.ListImages:input_type -> omma.v1.ListImagesRequest
+	21, // 58: omma.v1.ImageService.CountImages:input_type -> omma.v1.CountImagesRequest
+	25, // 59: omma.v1.ImageService.DeleteMatchingImages:input_type -> omma.v1.DeleteMatchingImagesRequest
+	4,  // 60: omma.v1.ImageService.PutImages:output_type -> omma.v1.PutImagesResponse
+	6,  // 61: omma.v1.ImageService.IngestImages:output_type -> omma.v1.IngestImagesResponse
+	9,  // 62: omma.v1.ImageService.UpdateAttributes:output_type -> omma.v1.UpdateAttributesResponse
+	11, // 63: omma.v1.ImageService.UpdateMatchingImages:output_type -> omma.v1.UpdateMatchingImagesResponse
+	13, // 64: omma.v1.ImageService.GetImage:output_type -> omma.v1.GetImageResponse
+	15, // 65: omma.v1.ImageService.BatchGetImages:output_type -> omma.v1.BatchGetImagesResponse
+	17, // 66: omma.v1.ImageService.DeleteImages:output_type -> omma.v1.DeleteImagesResponse
+	20, // 67: omma.v1.ImageService.ListImages:output_type -> omma.v1.ListImagesResponse
+	22, // 68: omma.v1.ImageService.CountImages:output_type -> omma.v1.CountImagesResponse
+	26, // 69: omma.v1.ImageService.DeleteMatchingImages:output_type -> omma.v1.DeleteMatchingImagesResponse
+	60, // [60:70] is the sub-list for method output_type
+	50, // [50:60] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_image_service_proto_init() }
@@ -2001,7 +2521,7 @@ func file_omma_v1_image_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_image_service_proto_rawDesc), len(file_omma_v1_image_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ImageService_PutImages_FullMethodName            = "/omma.v1.ImageService/PutImages"
 	ImageService_IngestImages_FullMethodName         = "/omma.v1.ImageService/IngestImages"
+	ImageService_UpdateAttributes_FullMethodName     = "/omma.v1.ImageService/UpdateAttributes"
+	ImageService_UpdateMatchingImages_FullMethodName = "/omma.v1.ImageService/UpdateMatchingImages"
 	ImageService_GetImage_FullMethodName             = "/omma.v1.ImageService/GetImage"
 	ImageService_BatchGetImages_FullMethodName       = "/omma.v1.ImageService/BatchGetImages"
 	ImageService_DeleteImages_FullMethodName         = "/omma.v1.ImageService/DeleteImages"
@@ -45,9 +47,14 @@ type ImageServiceClient interface {
 	// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
 	// connection is too old: send the unanswered images again on a new stream.
 	IngestImages(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[IngestImagesRequest, IngestImagesResponse], error)
+	// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
+	// so concurrent updates of different attributes all take effect.
+	UpdateAttributes(ctx context.Context, in *UpdateAttributesRequest, opts ...grpc.CallOption) (*UpdateAttributesResponse, error)
+	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+	UpdateMatchingImages(ctx context.Context, in *UpdateMatchingImagesRequest, opts ...grpc.CallOption) (*UpdateMatchingImagesResponse, error)
 	// Returns one image. NOT_FOUND if it does not exist.
 	GetImage(ctx context.Context, in *GetImageRequest, opts ...grpc.CallOption) (*GetImageResponse, error)
-	// Returns up to 1000 images. Omits those that do not exist.
+	// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
 	BatchGetImages(ctx context.Context, in *BatchGetImagesRequest, opts ...grpc.CallOption) (*BatchGetImagesResponse, error)
 	// Deletes images by id. Ignores ids that do not exist.
 	DeleteImages(ctx context.Context, in *DeleteImagesRequest, opts ...grpc.CallOption) (*DeleteImagesResponse, error)
@@ -90,6 +97,26 @@ func (c *imageServiceClient) IngestImages(ctx context.Context, opts ...grpc.Call
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ImageService_IngestImagesClient = grpc.BidiStreamingClient[IngestImagesRequest, IngestImagesResponse]
+
+func (c *imageServiceClient) UpdateAttributes(ctx context.Context, in *UpdateAttributesRequest, opts ...grpc.CallOption) (*UpdateAttributesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateAttributesResponse)
+	err := c.cc.Invoke(ctx, ImageService_UpdateAttributes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *imageServiceClient) UpdateMatchingImages(ctx context.Context, in *UpdateMatchingImagesRequest, opts ...grpc.CallOption) (*UpdateMatchingImagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateMatchingImagesResponse)
+	err := c.cc.Invoke(ctx, ImageService_UpdateMatchingImages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *imageServiceClient) GetImage(ctx context.Context, in *GetImageRequest, opts ...grpc.CallOption) (*GetImageResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -167,9 +194,14 @@ type ImageServiceServer interface {
 	// reading while too many images are unanswered. It may end the stream early with UNAVAILABLE, if it shuts down or the
 	// connection is too old: send the unanswered images again on a new stream.
 	IngestImages(grpc.BidiStreamingServer[IngestImagesRequest, IngestImagesResponse]) error
+	// Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome,
+	// so concurrent updates of different attributes all take effect.
+	UpdateAttributes(context.Context, *UpdateAttributesRequest) (*UpdateAttributesResponse, error)
+	// Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end.
+	UpdateMatchingImages(context.Context, *UpdateMatchingImagesRequest) (*UpdateMatchingImagesResponse, error)
 	// Returns one image. NOT_FOUND if it does not exist.
 	GetImage(context.Context, *GetImageRequest) (*GetImageResponse, error)
-	// Returns up to 1000 images. Omits those that do not exist.
+	// Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB.
 	BatchGetImages(context.Context, *BatchGetImagesRequest) (*BatchGetImagesResponse, error)
 	// Deletes images by id. Ignores ids that do not exist.
 	DeleteImages(context.Context, *DeleteImagesRequest) (*DeleteImagesResponse, error)
@@ -195,6 +227,12 @@ func (UnimplementedImageServiceServer) PutImages(context.Context, *PutImagesRequ
 }
 func (UnimplementedImageServiceServer) IngestImages(grpc.BidiStreamingServer[IngestImagesRequest, IngestImagesResponse]) error {
 	return status.Error(codes.Unimplemented, "method IngestImages not implemented")
+}
+func (UnimplementedImageServiceServer) UpdateAttributes(context.Context, *UpdateAttributesRequest) (*UpdateAttributesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateAttributes not implemented")
+}
+func (UnimplementedImageServiceServer) UpdateMatchingImages(context.Context, *UpdateMatchingImagesRequest) (*UpdateMatchingImagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateMatchingImages not implemented")
 }
 func (UnimplementedImageServiceServer) GetImage(context.Context, *GetImageRequest) (*GetImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetImage not implemented")
@@ -259,6 +297,42 @@ func _ImageService_IngestImages_Handler(srv interface{}, stream grpc.ServerStrea
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ImageService_IngestImagesServer = grpc.BidiStreamingServer[IngestImagesRequest, IngestImagesResponse]
+
+func _ImageService_UpdateAttributes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateAttributesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImageServiceServer).UpdateAttributes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ImageService_UpdateAttributes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImageServiceServer).UpdateAttributes(ctx, req.(*UpdateAttributesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ImageService_UpdateMatchingImages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateMatchingImagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ImageServiceServer).UpdateMatchingImages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ImageService_UpdateMatchingImages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ImageServiceServer).UpdateMatchingImages(ctx, req.(*UpdateMatchingImagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _ImageService_GetImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetImageRequest)
@@ -378,6 +452,14 @@ var ImageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PutImages",
 			Handler:    _ImageService_PutImages_Handler,
+		},
+		{
+			MethodName: "UpdateAttributes",
+			Handler:    _ImageService_UpdateAttributes_Handler,
+		},
+		{
+			MethodName: "UpdateMatchingImages",
+			Handler:    _ImageService_UpdateMatchingImages_Handler,
 		},
 		{
 			MethodName: "GetImage",

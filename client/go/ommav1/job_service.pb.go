@@ -34,6 +34,8 @@ const (
 	JobKind_JOB_KIND_BACKFILL JobKind = 2
 	// Looks for the copies of each image. When none remains, it forms the groups.
 	JobKind_JOB_KIND_FIND_DUPLICATES JobKind = 3
+	// Sets and removes attributes of the images that satisfy a filter.
+	JobKind_JOB_KIND_UPDATE_MATCHING JobKind = 4
 )
 
 // Enum value maps for JobKind.
@@ -43,12 +45,14 @@ var (
 		1: "JOB_KIND_DELETE_MATCHING",
 		2: "JOB_KIND_BACKFILL",
 		3: "JOB_KIND_FIND_DUPLICATES",
+		4: "JOB_KIND_UPDATE_MATCHING",
 	}
 	JobKind_value = map[string]int32{
 		"JOB_KIND_UNSPECIFIED":     0,
 		"JOB_KIND_DELETE_MATCHING": 1,
 		"JOB_KIND_BACKFILL":        2,
 		"JOB_KIND_FIND_DUPLICATES": 3,
+		"JOB_KIND_UPDATE_MATCHING": 4,
 	}
 )
 
@@ -218,6 +222,7 @@ type Job struct {
 	// Approximate number of images that it has yet to deal with.
 	RemainingCount uint64 `protobuf:"varint,7,opt,name=remaining_count,json=remainingCount,proto3" json:"remaining_count,omitempty"`
 	// Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+	// Those of an update are only counted.
 	SkippedCount uint64 `protobuf:"varint,8,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
 	// Recent rate; 0 unless the job is running.
 	ImagesPerSecond float64 `protobuf:"fixed64,9,opt,name=images_per_second,json=imagesPerSecond,proto3" json:"images_per_second,omitempty"`
@@ -1062,12 +1067,13 @@ const file_omma_v1_job_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"3\n" +
 	"\x11CancelJobResponse\x12\x1e\n" +
-	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job*v\n" +
+	"\x03job\x18\x01 \x01(\v2\f.omma.v1.JobR\x03job*\x94\x01\n" +
 	"\aJobKind\x12\x18\n" +
 	"\x14JOB_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18JOB_KIND_DELETE_MATCHING\x10\x01\x12\x15\n" +
 	"\x11JOB_KIND_BACKFILL\x10\x02\x12\x1c\n" +
-	"\x18JOB_KIND_FIND_DUPLICATES\x10\x03*\xac\x01\n" +
+	"\x18JOB_KIND_FIND_DUPLICATES\x10\x03\x12\x1c\n" +
+	"\x18JOB_KIND_UPDATE_MATCHING\x10\x04*\xac\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11JOB_STATE_RUNNING\x10\x01\x12\x14\n" +

@@ -31,8 +31,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Shows and controls long work. AddField, DeleteMatchingImages and FindDuplicates start jobs. The cluster runs them at a
-// lower priority than requests, and goes on with them after the failure of a node or a move.
+// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
+// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
 type JobServiceClient interface {
 	// Lists the jobs that have not ended and the latest 100 that have, the newest first.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
@@ -122,8 +122,8 @@ func (c *jobServiceClient) CancelJob(ctx context.Context, in *CancelJobRequest, 
 // All implementations must embed UnimplementedJobServiceServer
 // for forward compatibility.
 //
-// Shows and controls long work. AddField, DeleteMatchingImages and FindDuplicates start jobs. The cluster runs them at a
-// lower priority than requests, and goes on with them after the failure of a node or a move.
+// Shows and controls long work. AddField, UpdateMatchingImages, DeleteMatchingImages and FindDuplicates start jobs. The cluster
+// runs them at a lower priority than requests, and goes on with them after the failure of a node or a move.
 type JobServiceServer interface {
 	// Lists the jobs that have not ended and the latest 100 that have, the newest first.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)

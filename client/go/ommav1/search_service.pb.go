@@ -38,7 +38,7 @@ type Query struct {
 	// targets are not among the hits. If the model is calibrated, texts are scaled so that they count as much as pictures
 	// of the same weight. Use it for "more like these, less like those".
 	Terms []*Term `protobuf:"bytes,8,rep,name=terms,proto3" json:"terms,omitempty"`
-	// Number of hits: 1 to 1000; 0 means 10.
+	// Number of hits of a page: 1 to 1000; 0 means 10.
 	K uint32 `protobuf:"varint,4,opt,name=k,proto3" json:"k,omitempty"`
 	// Leave out hits with a lower score: -1 to 1.
 	MinScore *float32 `protobuf:"fixed32,5,opt,name=min_score,json=minScore,proto3,oneof" json:"min_score,omitempty"`
@@ -521,10 +521,19 @@ type SearchRequest struct {
 	Consistency   Consistency            `protobuf:"varint,3,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
 	SessionTokens []*SessionToken        `protobuf:"bytes,4,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
 	// Accept an answer that lacks some shard groups. Otherwise such an answer is an error: UNAVAILABLE.
-	AllowPartial      bool `protobuf:"varint,5,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
+	AllowPartial bool `protobuf:"varint,5,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
+	// The hits bring all their attributes, unless attribute_names chooses some.
 	IncludeAttributes bool `protobuf:"varint,6,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The hits bring only these of their attributes, file_attributes and fields: up to 64. It needs no include_attributes.
+	AttributeNames   []string `protobuf:"bytes,7,rep,name=attribute_names,json=attributeNames,proto3" json:"attribute_names,omitempty"`
+	IncludeThumbnail bool     `protobuf:"varint,8,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
+	// next_page_token of the previous page, which may be a result of BatchSearch. The collection and the query must be the same,
+	// except for k and accuracy. The page has the best images that no earlier page had, so none is repeated or passed over.
+	// group_by and collapse_duplicates hold across all pages; diversity and verification order each page. All pages are of the
+	// collection that had the alias for the first one. A page must begin within the first 10,000 hits: INVALID_ARGUMENT otherwise.
+	PageToken     string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchRequest) Reset() {
@@ -599,13 +608,34 @@ func (x *SearchRequest) GetIncludeAttributes() bool {
 	return false
 }
 
+func (x *SearchRequest) GetAttributeNames() []string {
+	if x != nil {
+		return x.AttributeNames
+	}
+	return nil
+}
+
+func (x *SearchRequest) GetIncludeThumbnail() bool {
+	if x != nil {
+		return x.IncludeThumbnail
+	}
+	return false
+}
+
+func (x *SearchRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type SearchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Best first: the verified ones, then by score, then by id, unless the query has a diversity.
 	Hits     []*Hit         `protobuf:"bytes,1,rep,name=hits,proto3" json:"hits,omitempty"`
 	Coverage *Coverage      `protobuf:"bytes,2,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	Timings  *SearchTimings `protobuf:"bytes,3,opt,name=timings,proto3" json:"timings,omitempty"`
-	// Words of the query that the model does not know. They were ignored.
+	// Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits.
 	UnknownWords []string `protobuf:"bytes,4,rep,name=unknown_words,json=unknownWords,proto3" json:"unknown_words,omitempty"`
 	// Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it.
 	UnknownAttributes []string `protobuf:"bytes,5,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
@@ -614,8 +644,16 @@ type SearchResponse struct {
 	// For each field that the search has used, also regions, the number of images that lack it, if any do. The search could
 	// not find them by that field. May be too high while slots move.
 	MissingCounts map[string]uint64 `protobuf:"bytes,7,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
+	// takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+	NextPageToken string `protobuf:"bytes,8,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
+	Truncated bool `protobuf:"varint,9,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
+	// Only set if no image satisfies the filter.
+	MistypedAttributes []string `protobuf:"bytes,10,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *SearchResponse) Reset() {
@@ -697,6 +735,27 @@ func (x *SearchResponse) GetMissingCounts() map[string]uint64 {
 	return nil
 }
 
+func (x *SearchResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *SearchResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+func (x *SearchResponse) GetMistypedAttributes() []string {
+	if x != nil {
+		return x.MistypedAttributes
+	}
+	return nil
+}
+
 // One result of a search.
 type Hit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -722,7 +781,9 @@ type Hit struct {
 	// For a recommendation: the id of the liked image that it is for.
 	SeedId string `protobuf:"bytes,8,opt,name=seed_id,json=seedId,proto3" json:"seed_id,omitempty"`
 	// The plain cosine by each field that has scored the image, also by regions. Empty if the search has used only one field.
-	Scores        map[string]float32 `protobuf:"bytes,10,rep,name=scores,proto3" json:"scores,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed32,2,opt,name=value"`
+	Scores map[string]float32 `protobuf:"bytes,10,rep,name=scores,proto3" json:"scores,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed32,2,opt,name=value"`
+	// See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search.
+	Thumbnail     []byte `protobuf:"bytes,11,opt,name=thumbnail,proto3" json:"thumbnail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +884,13 @@ func (x *Hit) GetSeedId() string {
 func (x *Hit) GetScores() map[string]float32 {
 	if x != nil {
 		return x.Scores
+	}
+	return nil
+}
+
+func (x *Hit) GetThumbnail() []byte {
+	if x != nil {
+		return x.Thumbnail
 	}
 	return nil
 }
@@ -941,8 +1009,11 @@ type BatchSearchRequest struct {
 	SessionTokens     []*SessionToken `protobuf:"bytes,4,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
 	AllowPartial      bool            `protobuf:"varint,5,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
 	IncludeAttributes bool            `protobuf:"varint,6,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// See SearchRequest.attribute_names.
+	AttributeNames   []string `protobuf:"bytes,7,rep,name=attribute_names,json=attributeNames,proto3" json:"attribute_names,omitempty"`
+	IncludeThumbnail bool     `protobuf:"varint,8,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BatchSearchRequest) Reset() {
@@ -1013,6 +1084,20 @@ func (x *BatchSearchRequest) GetAllowPartial() bool {
 func (x *BatchSearchRequest) GetIncludeAttributes() bool {
 	if x != nil {
 		return x.IncludeAttributes
+	}
+	return false
+}
+
+func (x *BatchSearchRequest) GetAttributeNames() []string {
+	if x != nil {
+		return x.AttributeNames
+	}
+	return nil
+}
+
+func (x *BatchSearchRequest) GetIncludeThumbnail() bool {
+	if x != nil {
+		return x.IncludeThumbnail
 	}
 	return false
 }
@@ -1129,13 +1214,18 @@ type RecommendRequest struct {
 	Field string `protobuf:"bytes,6,opt,name=field,proto3" json:"field,omitempty"`
 	// See Query.diversity. It applies within each interest.
 	Diversity *float32 `protobuf:"fixed32,7,opt,name=diversity,proto3,oneof" json:"diversity,omitempty"`
-	// See Query.collapse_duplicates. It applies within each interest.
+	// See Query.collapse_duplicates.
 	CollapseDuplicates bool            `protobuf:"varint,8,opt,name=collapse_duplicates,json=collapseDuplicates,proto3" json:"collapse_duplicates,omitempty"`
 	Consistency        Consistency     `protobuf:"varint,9,opt,name=consistency,proto3,enum=omma.v1.Consistency" json:"consistency,omitempty"`
 	SessionTokens      []*SessionToken `protobuf:"bytes,10,rep,name=session_tokens,json=sessionTokens,proto3" json:"session_tokens,omitempty"`
 	IncludeAttributes  bool            `protobuf:"varint,11,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// See SearchRequest.attribute_names.
+	AttributeNames   []string `protobuf:"bytes,12,rep,name=attribute_names,json=attributeNames,proto3" json:"attribute_names,omitempty"`
+	IncludeThumbnail bool     `protobuf:"varint,13,opt,name=include_thumbnail,json=includeThumbnail,proto3" json:"include_thumbnail,omitempty"`
+	// See SearchRequest.page_token. The likes and dislikes may change from page to page.
+	PageToken     string `protobuf:"bytes,14,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecommendRequest) Reset() {
@@ -1245,6 +1335,27 @@ func (x *RecommendRequest) GetIncludeAttributes() bool {
 	return false
 }
 
+func (x *RecommendRequest) GetAttributeNames() []string {
+	if x != nil {
+		return x.AttributeNames
+	}
+	return nil
+}
+
+func (x *RecommendRequest) GetIncludeThumbnail() bool {
+	if x != nil {
+		return x.IncludeThumbnail
+	}
+	return false
+}
+
+func (x *RecommendRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type RecommendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The interests take turns, the larger ones more often. Scores are those for the hit's interest.
@@ -1257,8 +1368,14 @@ type RecommendResponse struct {
 	MissingCounts map[string]uint64 `protobuf:"bytes,4,rep,name=missing_counts,json=missingCounts,proto3" json:"missing_counts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// See SearchResponse.unknown_attributes.
 	UnknownAttributes []string `protobuf:"bytes,5,rep,name=unknown_attributes,json=unknownAttributes,proto3" json:"unknown_attributes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// See SearchResponse.next_page_token.
+	NextPageToken string `protobuf:"bytes,6,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// See SearchResponse.truncated.
+	Truncated bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// See SearchResponse.mistyped_attributes.
+	MistypedAttributes []string `protobuf:"bytes,8,rep,name=mistyped_attributes,json=mistypedAttributes,proto3" json:"mistyped_attributes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *RecommendResponse) Reset() {
@@ -1326,6 +1443,260 @@ func (x *RecommendResponse) GetUnknownAttributes() []string {
 	return nil
 }
 
+func (x *RecommendResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *RecommendResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+func (x *RecommendResponse) GetMistypedAttributes() []string {
+	if x != nil {
+		return x.MistypedAttributes
+	}
+	return nil
+}
+
+type EmbedRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// 1 to 64.
+	Inputs []*EmbedInput `protobuf:"bytes,2,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+	Field         string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EmbedRequest) Reset() {
+	*x = EmbedRequest{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EmbedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EmbedRequest) ProtoMessage() {}
+
+func (x *EmbedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EmbedRequest.ProtoReflect.Descriptor instead.
+func (*EmbedRequest) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *EmbedRequest) GetCollection() string {
+	if x != nil {
+		return x.Collection
+	}
+	return ""
+}
+
+func (x *EmbedRequest) GetInputs() []*EmbedInput {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *EmbedRequest) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+// Either a picture or a text.
+type EmbedInput struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// See NewImage.picture.
+	Picture []byte `protobuf:"bytes,1,opt,name=picture,proto3" json:"picture,omitempty"`
+	// See Query.text.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EmbedInput) Reset() {
+	*x = EmbedInput{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EmbedInput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EmbedInput) ProtoMessage() {}
+
+func (x *EmbedInput) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EmbedInput.ProtoReflect.Descriptor instead.
+func (*EmbedInput) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *EmbedInput) GetPicture() []byte {
+	if x != nil {
+		return x.Picture
+	}
+	return nil
+}
+
+func (x *EmbedInput) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+type EmbedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of the request.
+	Results []*EmbedResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// Name of the field. Only embeddings of the same field can be compared.
+	Field         string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EmbedResponse) Reset() {
+	*x = EmbedResponse{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EmbedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EmbedResponse) ProtoMessage() {}
+
+func (x *EmbedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EmbedResponse.ProtoReflect.Descriptor instead.
+func (*EmbedResponse) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *EmbedResponse) GetResults() []*EmbedResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *EmbedResponse) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+type EmbedResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out.
+	Embedding *Embedding `protobuf:"bytes,1,opt,name=embedding,proto3" json:"embedding,omitempty"`
+	// See SearchResponse.unknown_words.
+	UnknownWords  []string `protobuf:"bytes,2,rep,name=unknown_words,json=unknownWords,proto3" json:"unknown_words,omitempty"`
+	Error         *Status  `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EmbedResult) Reset() {
+	*x = EmbedResult{}
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EmbedResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EmbedResult) ProtoMessage() {}
+
+func (x *EmbedResult) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_search_service_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EmbedResult.ProtoReflect.Descriptor instead.
+func (*EmbedResult) Descriptor() ([]byte, []int) {
+	return file_omma_v1_search_service_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *EmbedResult) GetEmbedding() *Embedding {
+	if x != nil {
+		return x.Embedding
+	}
+	return nil
+}
+
+func (x *EmbedResult) GetUnknownWords() []string {
+	if x != nil {
+		return x.UnknownWords
+	}
+	return nil
+}
+
+func (x *EmbedResult) GetError() *Status {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
 var File_omma_v1_search_service_proto protoreflect.FileDescriptor
 
 const file_omma_v1_search_service_proto_rawDesc = "" +
@@ -1372,7 +1743,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\a_weight\"B\n" +
 	"\aGroupBy\x12\x1c\n" +
 	"\tattribute\x18\x01 \x01(\tR\tattribute\x12\x19\n" +
-	"\bmax_hits\x18\x02 \x01(\rR\amaxHits\"\x9f\x02\n" +
+	"\bmax_hits\x18\x02 \x01(\rR\amaxHits\"\x94\x03\n" +
 	"\rSearchRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1381,7 +1752,11 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x04 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12#\n" +
 	"\rallow_partial\x18\x05 \x01(\bR\fallowPartial\x12-\n" +
-	"\x12include_attributes\x18\x06 \x01(\bR\x11includeAttributes\"\x94\x03\n" +
+	"\x12include_attributes\x18\x06 \x01(\bR\x11includeAttributes\x12'\n" +
+	"\x0fattribute_names\x18\a \x03(\tR\x0eattributeNames\x12+\n" +
+	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\t \x01(\tR\tpageToken\"\x8b\x04\n" +
 	"\x0eSearchResponse\x12 \n" +
 	"\x04hits\x18\x01 \x03(\v2\f.omma.v1.HitR\x04hits\x12-\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x11.omma.v1.CoverageR\bcoverage\x120\n" +
@@ -1389,10 +1764,14 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\runknown_words\x18\x04 \x03(\tR\funknownWords\x12-\n" +
 	"\x12unknown_attributes\x18\x05 \x03(\tR\x11unknownAttributes\x12\x16\n" +
 	"\x06fields\x18\x06 \x03(\tR\x06fields\x12Q\n" +
-	"\x0emissing_counts\x18\a \x03(\v2*.omma.v1.SearchResponse.MissingCountsEntryR\rmissingCounts\x1a@\n" +
+	"\x0emissing_counts\x18\a \x03(\v2*.omma.v1.SearchResponse.MissingCountsEntryR\rmissingCounts\x12&\n" +
+	"\x0fnext_page_token\x18\b \x01(\tR\rnextPageToken\x12\x1c\n" +
+	"\ttruncated\x18\t \x01(\bR\ttruncated\x12/\n" +
+	"\x13mistyped_attributes\x18\n" +
+	" \x03(\tR\x12mistypedAttributes\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe9\x05\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\x06\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12<\n" +
@@ -1406,7 +1785,8 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\bverified\x18\a \x01(\bR\bverified\x12\x17\n" +
 	"\aseed_id\x18\b \x01(\tR\x06seedId\x120\n" +
 	"\x06scores\x18\n" +
-	" \x03(\v2\x18.omma.v1.Hit.ScoresEntryR\x06scores\x1aV\n" +
+	" \x03(\v2\x18.omma.v1.Hit.ScoresEntryR\x06scores\x12\x1c\n" +
+	"\tthumbnail\x18\v \x01(\fR\tthumbnail\x1aV\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
 	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01\x1aZ\n" +
@@ -1429,7 +1809,7 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\tinference\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\tinference\x122\n" +
 	"\afan_out\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x06fanOut\x12/\n" +
 	"\x05merge\x18\a \x01(\v2\x19.google.protobuf.DurationR\x05merge\x121\n" +
-	"\x06rerank\x18\b \x01(\v2\x19.google.protobuf.DurationR\x06rerank\"\xa8\x02\n" +
+	"\x06rerank\x18\b \x01(\v2\x19.google.protobuf.DurationR\x06rerank\"\xfe\x02\n" +
 	"\x12BatchSearchRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1438,12 +1818,14 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\x04 \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12#\n" +
 	"\rallow_partial\x18\x05 \x01(\bR\fallowPartial\x12-\n" +
-	"\x12include_attributes\x18\x06 \x01(\bR\x11includeAttributes\"K\n" +
+	"\x12include_attributes\x18\x06 \x01(\bR\x11includeAttributes\x12'\n" +
+	"\x0fattribute_names\x18\a \x03(\tR\x0eattributeNames\x12+\n" +
+	"\x11include_thumbnail\x18\b \x01(\bR\x10includeThumbnail\"K\n" +
 	"\x13BatchSearchResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.omma.v1.BatchSearchResultR\aresults\"o\n" +
 	"\x11BatchSearchResult\x123\n" +
 	"\bresponse\x18\x01 \x01(\v2\x17.omma.v1.SearchResponseR\bresponse\x12%\n" +
-	"\x05error\x18\x02 \x01(\v2\x0f.omma.v1.StatusR\x05error\"\xb8\x03\n" +
+	"\x05error\x18\x02 \x01(\v2\x0f.omma.v1.StatusR\x05error\"\xad\x04\n" +
 	"\x10RecommendRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -1458,23 +1840,48 @@ const file_omma_v1_search_service_proto_rawDesc = "" +
 	"\vconsistency\x18\t \x01(\x0e2\x14.omma.v1.ConsistencyR\vconsistency\x12<\n" +
 	"\x0esession_tokens\x18\n" +
 	" \x03(\v2\x15.omma.v1.SessionTokenR\rsessionTokens\x12-\n" +
-	"\x12include_attributes\x18\v \x01(\bR\x11includeAttributesB\f\n" +
+	"\x12include_attributes\x18\v \x01(\bR\x11includeAttributes\x12'\n" +
+	"\x0fattribute_names\x18\f \x03(\tR\x0eattributeNames\x12+\n" +
+	"\x11include_thumbnail\x18\r \x01(\bR\x10includeThumbnail\x12\x1d\n" +
 	"\n" +
-	"_diversity\"\xb3\x02\n" +
+	"page_token\x18\x0e \x01(\tR\tpageTokenB\f\n" +
+	"\n" +
+	"_diversity\"\xaa\x03\n" +
 	"\x11RecommendResponse\x12 \n" +
 	"\x04hits\x18\x01 \x03(\v2\f.omma.v1.HitR\x04hits\x12\x1f\n" +
 	"\vunknown_ids\x18\x02 \x03(\tR\n" +
 	"unknownIds\x12\x14\n" +
 	"\x05field\x18\x03 \x01(\tR\x05field\x12T\n" +
 	"\x0emissing_counts\x18\x04 \x03(\v2-.omma.v1.RecommendResponse.MissingCountsEntryR\rmissingCounts\x12-\n" +
-	"\x12unknown_attributes\x18\x05 \x03(\tR\x11unknownAttributes\x1a@\n" +
+	"\x12unknown_attributes\x18\x05 \x03(\tR\x11unknownAttributes\x12&\n" +
+	"\x0fnext_page_token\x18\x06 \x01(\tR\rnextPageToken\x12\x1c\n" +
+	"\ttruncated\x18\a \x01(\bR\ttruncated\x12/\n" +
+	"\x13mistyped_attributes\x18\b \x03(\tR\x12mistypedAttributes\x1a@\n" +
 	"\x12MissingCountsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x012\xd8\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"q\n" +
+	"\fEmbedRequest\x12\x1e\n" +
+	"\n" +
+	"collection\x18\x01 \x01(\tR\n" +
+	"collection\x12+\n" +
+	"\x06inputs\x18\x02 \x03(\v2\x13.omma.v1.EmbedInputR\x06inputs\x12\x14\n" +
+	"\x05field\x18\x03 \x01(\tR\x05field\":\n" +
+	"\n" +
+	"EmbedInput\x12\x18\n" +
+	"\apicture\x18\x01 \x01(\fR\apicture\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"U\n" +
+	"\rEmbedResponse\x12.\n" +
+	"\aresults\x18\x01 \x03(\v2\x14.omma.v1.EmbedResultR\aresults\x12\x14\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\"\x8b\x01\n" +
+	"\vEmbedResult\x120\n" +
+	"\tembedding\x18\x01 \x01(\v2\x12.omma.v1.EmbeddingR\tembedding\x12#\n" +
+	"\runknown_words\x18\x02 \x03(\tR\funknownWords\x12%\n" +
+	"\x05error\x18\x03 \x01(\v2\x0f.omma.v1.StatusR\x05error2\x90\x02\n" +
 	"\rSearchService\x129\n" +
 	"\x06Search\x12\x16.omma.v1.SearchRequest\x1a\x17.omma.v1.SearchResponse\x12H\n" +
 	"\vBatchSearch\x12\x1b.omma.v1.BatchSearchRequest\x1a\x1c.omma.v1.BatchSearchResponse\x12B\n" +
-	"\tRecommend\x12\x19.omma.v1.RecommendRequest\x1a\x1a.omma.v1.RecommendResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
+	"\tRecommend\x12\x19.omma.v1.RecommendRequest\x1a\x1a.omma.v1.RecommendResponse\x126\n" +
+	"\x05Embed\x12\x15.omma.v1.EmbedRequest\x1a\x16.omma.v1.EmbedResponseB\x0fP\x01Z\vomma/ommav1b\x06proto3"
 
 var (
 	file_omma_v1_search_service_proto_rawDescOnce sync.Once
@@ -1488,7 +1895,7 @@ func file_omma_v1_search_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_search_service_proto_rawDescData
 }
 
-var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_omma_v1_search_service_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_omma_v1_search_service_proto_goTypes = []any{
 	(*Query)(nil),               // 0: omma.v1.Query
 	(*WeightedField)(nil),       // 1: omma.v1.WeightedField
@@ -1503,76 +1910,86 @@ var file_omma_v1_search_service_proto_goTypes = []any{
 	(*BatchSearchResult)(nil),   // 10: omma.v1.BatchSearchResult
 	(*RecommendRequest)(nil),    // 11: omma.v1.RecommendRequest
 	(*RecommendResponse)(nil),   // 12: omma.v1.RecommendResponse
-	nil,                         // 13: omma.v1.SearchResponse.MissingCountsEntry
-	nil,                         // 14: omma.v1.Hit.AttributesEntry
-	nil,                         // 15: omma.v1.Hit.FileAttributesEntry
-	nil,                         // 16: omma.v1.Hit.FieldsEntry
-	nil,                         // 17: omma.v1.Hit.ScoresEntry
-	nil,                         // 18: omma.v1.RecommendResponse.MissingCountsEntry
-	(*Embedding)(nil),           // 19: omma.v1.Embedding
-	(*Filter)(nil),              // 20: omma.v1.Filter
-	(*BoundingBox)(nil),         // 21: omma.v1.BoundingBox
-	(Consistency)(0),            // 22: omma.v1.Consistency
-	(*SessionToken)(nil),        // 23: omma.v1.SessionToken
-	(*Coverage)(nil),            // 24: omma.v1.Coverage
-	(*durationpb.Duration)(nil), // 25: google.protobuf.Duration
-	(*Status)(nil),              // 26: omma.v1.Status
-	(*AttributeValue)(nil),      // 27: omma.v1.AttributeValue
+	(*EmbedRequest)(nil),        // 13: omma.v1.EmbedRequest
+	(*EmbedInput)(nil),          // 14: omma.v1.EmbedInput
+	(*EmbedResponse)(nil),       // 15: omma.v1.EmbedResponse
+	(*EmbedResult)(nil),         // 16: omma.v1.EmbedResult
+	nil,                         // 17: omma.v1.SearchResponse.MissingCountsEntry
+	nil,                         // 18: omma.v1.Hit.AttributesEntry
+	nil,                         // 19: omma.v1.Hit.FileAttributesEntry
+	nil,                         // 20: omma.v1.Hit.FieldsEntry
+	nil,                         // 21: omma.v1.Hit.ScoresEntry
+	nil,                         // 22: omma.v1.RecommendResponse.MissingCountsEntry
+	(*Embedding)(nil),           // 23: omma.v1.Embedding
+	(*Filter)(nil),              // 24: omma.v1.Filter
+	(*BoundingBox)(nil),         // 25: omma.v1.BoundingBox
+	(Consistency)(0),            // 26: omma.v1.Consistency
+	(*SessionToken)(nil),        // 27: omma.v1.SessionToken
+	(*Coverage)(nil),            // 28: omma.v1.Coverage
+	(*durationpb.Duration)(nil), // 29: google.protobuf.Duration
+	(*Status)(nil),              // 30: omma.v1.Status
+	(*AttributeValue)(nil),      // 31: omma.v1.AttributeValue
 }
 var file_omma_v1_search_service_proto_depIdxs = []int32{
-	19, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
+	23, // 0: omma.v1.Query.embedding:type_name -> omma.v1.Embedding
 	2,  // 1: omma.v1.Query.terms:type_name -> omma.v1.Term
-	20, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
+	24, // 2: omma.v1.Query.filter:type_name -> omma.v1.Filter
 	3,  // 3: omma.v1.Query.group_by:type_name -> omma.v1.GroupBy
 	1,  // 4: omma.v1.Query.fields:type_name -> omma.v1.WeightedField
-	21, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
-	19, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
-	21, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
+	25, // 5: omma.v1.Query.box:type_name -> omma.v1.BoundingBox
+	23, // 6: omma.v1.Term.embedding:type_name -> omma.v1.Embedding
+	25, // 7: omma.v1.Term.box:type_name -> omma.v1.BoundingBox
 	0,  // 8: omma.v1.SearchRequest.query:type_name -> omma.v1.Query
-	22, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
-	23, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	26, // 9: omma.v1.SearchRequest.consistency:type_name -> omma.v1.Consistency
+	27, // 10: omma.v1.SearchRequest.session_tokens:type_name -> omma.v1.SessionToken
 	6,  // 11: omma.v1.SearchResponse.hits:type_name -> omma.v1.Hit
-	24, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
+	28, // 12: omma.v1.SearchResponse.coverage:type_name -> omma.v1.Coverage
 	7,  // 13: omma.v1.SearchResponse.timings:type_name -> omma.v1.SearchTimings
-	13, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
-	14, // 15: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
-	15, // 16: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
-	16, // 17: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
-	21, // 18: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
-	17, // 19: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
-	25, // 20: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
-	25, // 21: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
-	25, // 22: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
-	25, // 23: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
-	25, // 24: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
-	25, // 25: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
-	25, // 26: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
-	25, // 27: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
+	17, // 14: omma.v1.SearchResponse.missing_counts:type_name -> omma.v1.SearchResponse.MissingCountsEntry
+	18, // 15: omma.v1.Hit.attributes:type_name -> omma.v1.Hit.AttributesEntry
+	19, // 16: omma.v1.Hit.file_attributes:type_name -> omma.v1.Hit.FileAttributesEntry
+	20, // 17: omma.v1.Hit.fields:type_name -> omma.v1.Hit.FieldsEntry
+	25, // 18: omma.v1.Hit.box:type_name -> omma.v1.BoundingBox
+	21, // 19: omma.v1.Hit.scores:type_name -> omma.v1.Hit.ScoresEntry
+	29, // 20: omma.v1.SearchTimings.total:type_name -> google.protobuf.Duration
+	29, // 21: omma.v1.SearchTimings.encode:type_name -> google.protobuf.Duration
+	29, // 22: omma.v1.SearchTimings.decode:type_name -> google.protobuf.Duration
+	29, // 23: omma.v1.SearchTimings.encode_queue:type_name -> google.protobuf.Duration
+	29, // 24: omma.v1.SearchTimings.inference:type_name -> google.protobuf.Duration
+	29, // 25: omma.v1.SearchTimings.fan_out:type_name -> google.protobuf.Duration
+	29, // 26: omma.v1.SearchTimings.merge:type_name -> google.protobuf.Duration
+	29, // 27: omma.v1.SearchTimings.rerank:type_name -> google.protobuf.Duration
 	0,  // 28: omma.v1.BatchSearchRequest.queries:type_name -> omma.v1.Query
-	22, // 29: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
-	23, // 30: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
+	26, // 29: omma.v1.BatchSearchRequest.consistency:type_name -> omma.v1.Consistency
+	27, // 30: omma.v1.BatchSearchRequest.session_tokens:type_name -> omma.v1.SessionToken
 	10, // 31: omma.v1.BatchSearchResponse.results:type_name -> omma.v1.BatchSearchResult
 	5,  // 32: omma.v1.BatchSearchResult.response:type_name -> omma.v1.SearchResponse
-	26, // 33: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
-	20, // 34: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
-	22, // 35: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
-	23, // 36: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
+	30, // 33: omma.v1.BatchSearchResult.error:type_name -> omma.v1.Status
+	24, // 34: omma.v1.RecommendRequest.filter:type_name -> omma.v1.Filter
+	26, // 35: omma.v1.RecommendRequest.consistency:type_name -> omma.v1.Consistency
+	27, // 36: omma.v1.RecommendRequest.session_tokens:type_name -> omma.v1.SessionToken
 	6,  // 37: omma.v1.RecommendResponse.hits:type_name -> omma.v1.Hit
-	18, // 38: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
-	27, // 39: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
-	27, // 40: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
-	27, // 41: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
-	4,  // 42: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
-	8,  // 43: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
-	11, // 44: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
-	5,  // 45: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
-	9,  // 46: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
-	12, // 47: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
-	45, // [45:48] is the sub-list for method output_type
-	42, // [42:45] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	22, // 38: omma.v1.RecommendResponse.missing_counts:type_name -> omma.v1.RecommendResponse.MissingCountsEntry
+	14, // 39: omma.v1.EmbedRequest.inputs:type_name -> omma.v1.EmbedInput
+	16, // 40: omma.v1.EmbedResponse.results:type_name -> omma.v1.EmbedResult
+	23, // 41: omma.v1.EmbedResult.embedding:type_name -> omma.v1.Embedding
+	30, // 42: omma.v1.EmbedResult.error:type_name -> omma.v1.Status
+	31, // 43: omma.v1.Hit.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	31, // 44: omma.v1.Hit.FileAttributesEntry.value:type_name -> omma.v1.AttributeValue
+	31, // 45: omma.v1.Hit.FieldsEntry.value:type_name -> omma.v1.AttributeValue
+	4,  // 46: omma.v1.SearchService.Search:input_type -> omma.v1.SearchRequest
+	8,  // 47: omma.v1.SearchService.BatchSearch:input_type -> omma.v1.BatchSearchRequest
+	11, // 48: omma.v1.SearchService.Recommend:input_type -> omma.v1.RecommendRequest
+	13, // 49: omma.v1.SearchService.Embed:input_type -> omma.v1.EmbedRequest
+	5,  // 50: omma.v1.SearchService.Search:output_type -> omma.v1.SearchResponse
+	9,  // 51: omma.v1.SearchService.BatchSearch:output_type -> omma.v1.BatchSearchResponse
+	12, // 52: omma.v1.SearchService.Recommend:output_type -> omma.v1.RecommendResponse
+	15, // 53: omma.v1.SearchService.Embed:output_type -> omma.v1.EmbedResponse
+	50, // [50:54] is the sub-list for method output_type
+	46, // [46:50] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_search_service_proto_init() }
@@ -1603,7 +2020,7 @@ func file_omma_v1_search_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_search_service_proto_rawDesc), len(file_omma_v1_search_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	SearchService_Search_FullMethodName      = "/omma.v1.SearchService/Search"
 	SearchService_BatchSearch_FullMethodName = "/omma.v1.SearchService/BatchSearch"
 	SearchService_Recommend_FullMethodName   = "/omma.v1.SearchService/Recommend"
+	SearchService_Embed_FullMethodName       = "/omma.v1.SearchService/Embed"
 )
 
 // SearchServiceClient is the client API for SearchService service.
@@ -30,13 +31,16 @@ const (
 //
 // Finds the images that look most like a picture, or match words.
 type SearchServiceClient interface {
-	// Answers one query.
+	// Answers one query with a page of hits.
 	Search(ctx context.Context, in *SearchRequest, opts ...grpc.CallOption) (*SearchResponse, error)
-	// Answers up to 64 queries. Each has its own outcome.
+	// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
+	// send each of them to Search.
 	BatchSearch(ctx context.Context, in *BatchSearchRequest, opts ...grpc.CallOption) (*BatchSearchResponse, error)
 	// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
 	// interest gets its share of the hits.
 	Recommend(ctx context.Context, in *RecommendRequest, opts ...grpc.CallOption) (*RecommendResponse, error)
+	// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+	Embed(ctx context.Context, in *EmbedRequest, opts ...grpc.CallOption) (*EmbedResponse, error)
 }
 
 type searchServiceClient struct {
@@ -77,19 +81,32 @@ func (c *searchServiceClient) Recommend(ctx context.Context, in *RecommendReques
 	return out, nil
 }
 
+func (c *searchServiceClient) Embed(ctx context.Context, in *EmbedRequest, opts ...grpc.CallOption) (*EmbedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EmbedResponse)
+	err := c.cc.Invoke(ctx, SearchService_Embed_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SearchServiceServer is the server API for SearchService service.
 // All implementations must embed UnimplementedSearchServiceServer
 // for forward compatibility.
 //
 // Finds the images that look most like a picture, or match words.
 type SearchServiceServer interface {
-	// Answers one query.
+	// Answers one query with a page of hits.
 	Search(context.Context, *SearchRequest) (*SearchResponse, error)
-	// Answers up to 64 queries. Each has its own outcome.
+	// Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE:
+	// send each of them to Search.
 	BatchSearch(context.Context, *BatchSearchRequest) (*BatchSearchResponse, error)
 	// Finds images for somebody who has liked these and disliked those. The likes are clustered into interests, and each
 	// interest gets its share of the hits.
 	Recommend(context.Context, *RecommendRequest) (*RecommendResponse, error)
+	// Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome.
+	Embed(context.Context, *EmbedRequest) (*EmbedResponse, error)
 	mustEmbedUnimplementedSearchServiceServer()
 }
 
@@ -108,6 +125,9 @@ func (UnimplementedSearchServiceServer) BatchSearch(context.Context, *BatchSearc
 }
 func (UnimplementedSearchServiceServer) Recommend(context.Context, *RecommendRequest) (*RecommendResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Recommend not implemented")
+}
+func (UnimplementedSearchServiceServer) Embed(context.Context, *EmbedRequest) (*EmbedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Embed not implemented")
 }
 func (UnimplementedSearchServiceServer) mustEmbedUnimplementedSearchServiceServer() {}
 func (UnimplementedSearchServiceServer) testEmbeddedByValue()                       {}
@@ -184,6 +204,24 @@ func _SearchService_Recommend_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SearchService_Embed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EmbedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SearchServiceServer).Embed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SearchService_Embed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SearchServiceServer).Embed(ctx, req.(*EmbedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SearchService_ServiceDesc is the grpc.ServiceDesc for SearchService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +240,10 @@ var SearchService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Recommend",
 			Handler:    _SearchService_Recommend_Handler,
+		},
+		{
+			MethodName: "Embed",
+			Handler:    _SearchService_Embed_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -28,10 +28,10 @@ type Subscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As the name of a collection. Unique within its collection.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The words or the id that it looks for; both are empty for a picture or an embedding.
+	// The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone.
 	Text    string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	ImageId string `protobuf:"bytes,3,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
-	// Name of the field that is compared.
+	// Name of the field that is compared; empty for a filter alone.
 	Field string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
 	// Images with this score or a higher one match.
 	MinScore float32 `protobuf:"fixed32,5,opt,name=min_score,json=minScore,proto3" json:"min_score,omitempty"`
@@ -134,13 +134,18 @@ func (x *Subscription) GetCreateTime() *timestamppb.Timestamp {
 type Event struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	ImageId string                 `protobuf:"bytes,1,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
-	// See Hit.score and Hit.box.
+	// See Hit.score and Hit.box. For a filter alone, the score is 1.
 	Score float32      `protobuf:"fixed32,2,opt,name=score,proto3" json:"score,omitempty"`
 	Box   *BoundingBox `protobuf:"bytes,3,opt,name=box,proto3" json:"box,omitempty"`
-	// When it was stored, by the clock of a server.
+	// When it was stored or updated, by the clock of a server.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	// For reading on after this event.
-	Cursor        string `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor string `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// See Hit.relevance. Absent for a filter alone.
+	Relevance *float32 `protobuf:"fixed32,6,opt,name=relevance,proto3,oneof" json:"relevance,omitempty"`
+	// With include_attributes: those that the image has when the event is read, or that it is deleted or has expired by then.
+	Attributes    map[string]*AttributeValue `protobuf:"bytes,7,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	ImageDeleted  bool                       `protobuf:"varint,8,opt,name=image_deleted,json=imageDeleted,proto3" json:"image_deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -210,12 +215,33 @@ func (x *Event) GetCursor() string {
 	return ""
 }
 
+func (x *Event) GetRelevance() float32 {
+	if x != nil && x.Relevance != nil {
+		return *x.Relevance
+	}
+	return 0
+}
+
+func (x *Event) GetAttributes() map[string]*AttributeValue {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
+func (x *Event) GetImageDeleted() bool {
+	if x != nil {
+		return x.ImageDeleted
+	}
+	return false
+}
+
 type CreateSubscriptionRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
 	// See Subscription.name. A collection has up to 1000, of 6 MiB with their embeddings; a cluster has up to 12 MiB.
 	Subscription string `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	// What to look for: exactly one of these four. See Query. Colours among the words are a condition.
+	// What to look for: one of these four, or none if the filter alone decides. See Query. Colours among the words are a condition.
 	Picture   []byte     `protobuf:"bytes,3,opt,name=picture,proto3" json:"picture,omitempty"`
 	Text      string     `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
 	ImageId   string     `protobuf:"bytes,5,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
@@ -403,8 +429,10 @@ func (x *CreateSubscriptionResponse) GetSubscription() *Subscription {
 }
 
 type ListSubscriptionsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Collection string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	// next_page_token of the previous page.
+	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -446,9 +474,18 @@ func (x *ListSubscriptionsRequest) GetCollection() string {
 	return ""
 }
 
+func (x *ListSubscriptionsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 type ListSubscriptionsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Subscriptions []*Subscription        `protobuf:"bytes,1,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// Empty after the last page. A page has as many as fit into 4 MiB, which mostly are all.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -488,6 +525,13 @@ func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
 		return x.Subscriptions
 	}
 	return nil
+}
+
+func (x *ListSubscriptionsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type DeleteSubscriptionRequest struct {
@@ -599,9 +643,11 @@ type ListEventsRequest struct {
 	// 1 to 1000; 0 means 100.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// If there is no event, wait so long for one: up to 20 seconds.
-	Wait          *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Wait *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
+	// See Event.attributes.
+	IncludeAttributes bool `protobuf:"varint,7,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListEventsRequest) Reset() {
@@ -676,6 +722,13 @@ func (x *ListEventsRequest) GetWait() *durationpb.Duration {
 	return nil
 }
 
+func (x *ListEventsRequest) GetIncludeAttributes() bool {
+	if x != nil {
+		return x.IncludeAttributes
+	}
+	return false
+}
+
 type ListEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Nearly in the order of their times. Empty if there are no more for now.
@@ -741,13 +794,14 @@ func (x *ListEventsResponse) GetMissed() bool {
 
 // See ListEventsRequest.
 type FollowEventsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Collection    string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
-	Subscription  string                 `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	Cursor        string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	OnlyNew       bool                   `protobuf:"varint,4,opt,name=only_new,json=onlyNew,proto3" json:"only_new,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Collection        string                 `protobuf:"bytes,1,opt,name=collection,proto3" json:"collection,omitempty"`
+	Subscription      string                 `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	Cursor            string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	OnlyNew           bool                   `protobuf:"varint,4,opt,name=only_new,json=onlyNew,proto3" json:"only_new,omitempty"`
+	IncludeAttributes bool                   `protobuf:"varint,5,opt,name=include_attributes,json=includeAttributes,proto3" json:"include_attributes,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *FollowEventsRequest) Reset() {
@@ -804,6 +858,13 @@ func (x *FollowEventsRequest) GetCursor() string {
 func (x *FollowEventsRequest) GetOnlyNew() bool {
 	if x != nil {
 		return x.OnlyNew
+	}
+	return false
+}
+
+func (x *FollowEventsRequest) GetIncludeAttributes() bool {
+	if x != nil {
+		return x.IncludeAttributes
 	}
 	return false
 }
@@ -883,13 +944,23 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\x06filter\x18\x06 \x01(\v2\x0f.omma.v1.FilterR\x06filter\x127\n" +
 	"\tretention\x18\a \x01(\v2\x19.google.protobuf.DurationR\tretention\x12;\n" +
 	"\vcreate_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"createTime\"\xa8\x01\n" +
+	"createTime\"\x96\x03\n" +
 	"\x05Event\x12\x19\n" +
 	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\x02R\x05score\x12&\n" +
 	"\x03box\x18\x03 \x01(\v2\x14.omma.v1.BoundingBoxR\x03box\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
-	"\x06cursor\x18\x05 \x01(\tR\x06cursor\"\x85\x04\n" +
+	"\x06cursor\x18\x05 \x01(\tR\x06cursor\x12!\n" +
+	"\trelevance\x18\x06 \x01(\x02H\x00R\trelevance\x88\x01\x01\x12>\n" +
+	"\n" +
+	"attributes\x18\a \x03(\v2\x1e.omma.v1.Event.AttributesEntryR\n" +
+	"attributes\x12#\n" +
+	"\rimage_deleted\x18\b \x01(\bR\fimageDeleted\x1aV\n" +
+	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.omma.v1.AttributeValueR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_relevance\"\x85\x04\n" +
 	"\x19CreateSubscriptionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -912,13 +983,16 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"_min_scoreB\x10\n" +
 	"\x0e_min_relevance\"W\n" +
 	"\x1aCreateSubscriptionResponse\x129\n" +
-	"\fsubscription\x18\x01 \x01(\v2\x15.omma.v1.SubscriptionR\fsubscription\":\n" +
+	"\fsubscription\x18\x01 \x01(\v2\x15.omma.v1.SubscriptionR\fsubscription\"Y\n" +
 	"\x18ListSubscriptionsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
-	"collection\"X\n" +
+	"collection\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\"\x80\x01\n" +
 	"\x19ListSubscriptionsResponse\x12;\n" +
-	"\rsubscriptions\x18\x01 \x03(\v2\x15.omma.v1.SubscriptionR\rsubscriptions\"~\n" +
+	"\rsubscriptions\x18\x01 \x03(\v2\x15.omma.v1.SubscriptionR\rsubscriptions\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"~\n" +
 	"\x19DeleteSubscriptionRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -926,7 +1000,7 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\"\x1c\n" +
-	"\x1aDeleteSubscriptionResponse\"\xd6\x01\n" +
+	"\x1aDeleteSubscriptionResponse\"\x85\x02\n" +
 	"\x11ListEventsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
@@ -935,18 +1009,20 @@ const file_omma_v1_subscription_service_proto_rawDesc = "" +
 	"\x06cursor\x18\x03 \x01(\tR\x06cursor\x12\x19\n" +
 	"\bonly_new\x18\x04 \x01(\bR\aonlyNew\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12-\n" +
-	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"l\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12-\n" +
+	"\x12include_attributes\x18\a \x01(\bR\x11includeAttributes\"l\n" +
 	"\x12ListEventsResponse\x12&\n" +
 	"\x06events\x18\x01 \x03(\v2\x0e.omma.v1.EventR\x06events\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x16\n" +
-	"\x06missed\x18\x03 \x01(\bR\x06missed\"\x8c\x01\n" +
+	"\x06missed\x18\x03 \x01(\bR\x06missed\"\xbb\x01\n" +
 	"\x13FollowEventsRequest\x12\x1e\n" +
 	"\n" +
 	"collection\x18\x01 \x01(\tR\n" +
 	"collection\x12\"\n" +
 	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\tR\x06cursor\x12\x19\n" +
-	"\bonly_new\x18\x04 \x01(\bR\aonlyNew\"n\n" +
+	"\bonly_new\x18\x04 \x01(\bR\aonlyNew\x12-\n" +
+	"\x12include_attributes\x18\x05 \x01(\bR\x11includeAttributes\"n\n" +
 	"\x14FollowEventsResponse\x12&\n" +
 	"\x06events\x18\x01 \x03(\v2\x0e.omma.v1.EventR\x06events\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x16\n" +
@@ -971,7 +1047,7 @@ func file_omma_v1_subscription_service_proto_rawDescGZIP() []byte {
 	return file_omma_v1_subscription_service_proto_rawDescData
 }
 
-var file_omma_v1_subscription_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_omma_v1_subscription_service_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_omma_v1_subscription_service_proto_goTypes = []any{
 	(*Subscription)(nil),               // 0: omma.v1.Subscription
 	(*Event)(nil),                      // 1: omma.v1.Event
@@ -985,42 +1061,46 @@ var file_omma_v1_subscription_service_proto_goTypes = []any{
 	(*ListEventsResponse)(nil),         // 9: omma.v1.ListEventsResponse
 	(*FollowEventsRequest)(nil),        // 10: omma.v1.FollowEventsRequest
 	(*FollowEventsResponse)(nil),       // 11: omma.v1.FollowEventsResponse
-	(*Filter)(nil),                     // 12: omma.v1.Filter
-	(*durationpb.Duration)(nil),        // 13: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),      // 14: google.protobuf.Timestamp
-	(*BoundingBox)(nil),                // 15: omma.v1.BoundingBox
-	(*Embedding)(nil),                  // 16: omma.v1.Embedding
+	nil,                                // 12: omma.v1.Event.AttributesEntry
+	(*Filter)(nil),                     // 13: omma.v1.Filter
+	(*durationpb.Duration)(nil),        // 14: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 15: google.protobuf.Timestamp
+	(*BoundingBox)(nil),                // 16: omma.v1.BoundingBox
+	(*Embedding)(nil),                  // 17: omma.v1.Embedding
+	(*AttributeValue)(nil),             // 18: omma.v1.AttributeValue
 }
 var file_omma_v1_subscription_service_proto_depIdxs = []int32{
-	12, // 0: omma.v1.Subscription.filter:type_name -> omma.v1.Filter
-	13, // 1: omma.v1.Subscription.retention:type_name -> google.protobuf.Duration
-	14, // 2: omma.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
-	15, // 3: omma.v1.Event.box:type_name -> omma.v1.BoundingBox
-	14, // 4: omma.v1.Event.time:type_name -> google.protobuf.Timestamp
-	16, // 5: omma.v1.CreateSubscriptionRequest.embedding:type_name -> omma.v1.Embedding
-	15, // 6: omma.v1.CreateSubscriptionRequest.box:type_name -> omma.v1.BoundingBox
-	12, // 7: omma.v1.CreateSubscriptionRequest.filter:type_name -> omma.v1.Filter
-	13, // 8: omma.v1.CreateSubscriptionRequest.retention:type_name -> google.protobuf.Duration
-	0,  // 9: omma.v1.CreateSubscriptionResponse.subscription:type_name -> omma.v1.Subscription
-	0,  // 10: omma.v1.ListSubscriptionsResponse.subscriptions:type_name -> omma.v1.Subscription
-	13, // 11: omma.v1.ListEventsRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 12: omma.v1.ListEventsResponse.events:type_name -> omma.v1.Event
-	1,  // 13: omma.v1.FollowEventsResponse.events:type_name -> omma.v1.Event
-	2,  // 14: omma.v1.SubscriptionService.CreateSubscription:input_type -> omma.v1.CreateSubscriptionRequest
-	4,  // 15: omma.v1.SubscriptionService.ListSubscriptions:input_type -> omma.v1.ListSubscriptionsRequest
-	6,  // 16: omma.v1.SubscriptionService.DeleteSubscription:input_type -> omma.v1.DeleteSubscriptionRequest
-	8,  // 17: omma.v1.SubscriptionService.ListEvents:input_type -> omma.v1.ListEventsRequest
-	10, // 18: omma.v1.SubscriptionService.FollowEvents:input_type -> omma.v1.FollowEventsRequest
-	3,  // 19: omma.v1.SubscriptionService.CreateSubscription:output_type -> omma.v1.CreateSubscriptionResponse
-	5,  // 20: omma.v1.SubscriptionService.ListSubscriptions:output_type -> omma.v1.ListSubscriptionsResponse
-	7,  // 21: omma.v1.SubscriptionService.DeleteSubscription:output_type -> omma.v1.DeleteSubscriptionResponse
-	9,  // 22: omma.v1.SubscriptionService.ListEvents:output_type -> omma.v1.ListEventsResponse
-	11, // 23: omma.v1.SubscriptionService.FollowEvents:output_type -> omma.v1.FollowEventsResponse
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	13, // 0: omma.v1.Subscription.filter:type_name -> omma.v1.Filter
+	14, // 1: omma.v1.Subscription.retention:type_name -> google.protobuf.Duration
+	15, // 2: omma.v1.Subscription.create_time:type_name -> google.protobuf.Timestamp
+	16, // 3: omma.v1.Event.box:type_name -> omma.v1.BoundingBox
+	15, // 4: omma.v1.Event.time:type_name -> google.protobuf.Timestamp
+	12, // 5: omma.v1.Event.attributes:type_name -> omma.v1.Event.AttributesEntry
+	17, // 6: omma.v1.CreateSubscriptionRequest.embedding:type_name -> omma.v1.Embedding
+	16, // 7: omma.v1.CreateSubscriptionRequest.box:type_name -> omma.v1.BoundingBox
+	13, // 8: omma.v1.CreateSubscriptionRequest.filter:type_name -> omma.v1.Filter
+	14, // 9: omma.v1.CreateSubscriptionRequest.retention:type_name -> google.protobuf.Duration
+	0,  // 10: omma.v1.CreateSubscriptionResponse.subscription:type_name -> omma.v1.Subscription
+	0,  // 11: omma.v1.ListSubscriptionsResponse.subscriptions:type_name -> omma.v1.Subscription
+	14, // 12: omma.v1.ListEventsRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 13: omma.v1.ListEventsResponse.events:type_name -> omma.v1.Event
+	1,  // 14: omma.v1.FollowEventsResponse.events:type_name -> omma.v1.Event
+	18, // 15: omma.v1.Event.AttributesEntry.value:type_name -> omma.v1.AttributeValue
+	2,  // 16: omma.v1.SubscriptionService.CreateSubscription:input_type -> omma.v1.CreateSubscriptionRequest
+	4,  // 17: omma.v1.SubscriptionService.ListSubscriptions:input_type -> omma.v1.ListSubscriptionsRequest
+	6,  // 18: omma.v1.SubscriptionService.DeleteSubscription:input_type -> omma.v1.DeleteSubscriptionRequest
+	8,  // 19: omma.v1.SubscriptionService.ListEvents:input_type -> omma.v1.ListEventsRequest
+	10, // 20: omma.v1.SubscriptionService.FollowEvents:input_type -> omma.v1.FollowEventsRequest
+	3,  // 21: omma.v1.SubscriptionService.CreateSubscription:output_type -> omma.v1.CreateSubscriptionResponse
+	5,  // 22: omma.v1.SubscriptionService.ListSubscriptions:output_type -> omma.v1.ListSubscriptionsResponse
+	7,  // 23: omma.v1.SubscriptionService.DeleteSubscription:output_type -> omma.v1.DeleteSubscriptionResponse
+	9,  // 24: omma.v1.SubscriptionService.ListEvents:output_type -> omma.v1.ListEventsResponse
+	11, // 25: omma.v1.SubscriptionService.FollowEvents:output_type -> omma.v1.FollowEventsResponse
+	21, // [21:26] is the sub-list for method output_type
+	16, // [16:21] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_subscription_service_proto_init() }
@@ -1030,6 +1110,7 @@ func file_omma_v1_subscription_service_proto_init() {
 	}
 	file_omma_v1_filter_proto_init()
 	file_omma_v1_types_proto_init()
+	file_omma_v1_subscription_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_omma_v1_subscription_service_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1037,7 +1118,7 @@ func file_omma_v1_subscription_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_subscription_service_proto_rawDesc), len(file_omma_v1_subscription_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -32,8 +32,8 @@ const (
 //
 // Stored queries, and the images that have matched them when they were stored.
 type SubscriptionServiceClient interface {
-	// Creates a subscription. After it returns, each put that creates or changes a matching image makes exactly one event.
-	// Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+	// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
+	// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
 	CreateSubscription(ctx context.Context, in *CreateSubscriptionRequest, opts ...grpc.CallOption) (*CreateSubscriptionResponse, error)
 	// Lists the subscriptions of a collection, the oldest first.
 	ListSubscriptions(ctx context.Context, in *ListSubscriptionsRequest, opts ...grpc.CallOption) (*ListSubscriptionsResponse, error)
@@ -119,8 +119,8 @@ type SubscriptionService_FollowEventsClient = grpc.ServerStreamingClient[FollowE
 //
 // Stored queries, and the images that have matched them when they were stored.
 type SubscriptionServiceServer interface {
-	// Creates a subscription. After it returns, each put that creates or changes a matching image makes exactly one event.
-	// Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
+	// Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one
+	// event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken.
 	CreateSubscription(context.Context, *CreateSubscriptionRequest) (*CreateSubscriptionResponse, error)
 	// Lists the subscriptions of a collection, the oldest first.
 	ListSubscriptions(context.Context, *ListSubscriptionsRequest) (*ListSubscriptionsResponse, error)
