@@ -15,17 +15,19 @@ methods to store and search pictures. `omma.aio` is the asynchronous API.
 from importlib.metadata import PackageNotFoundError, version
 
 from omma import aio, errors, results
-from omma._filters import Filter
+from omma._filters import Condition, Filter, where
 from omma._pictures import Picture
 from omma._queries import Fields, Query, Term
 from omma._settings import Consistency
 from omma._sources import Source
+from omma._sync._attributes import CollectionAttributes
 from omma._sync._client import Client, connect, local
 from omma._sync._collection import Collection
 from omma._sync._duplicates import Comparison, Duplicates
 from omma._sync._fields import CollectionFields
 from omma._sync._jobs import Jobs
 from omma._sync._learning import CollectionLearning
+from omma._sync._matrices import CollectionMatrices
 from omma._sync._subscriptions import Subscriptions
 from omma._sync._writes import CollectionWrites
 from omma.errors import OmmaError
@@ -40,10 +42,13 @@ except PackageNotFoundError:
 __all__ = [
     "Client",
     "Collection",
+    "CollectionAttributes",
     "CollectionFields",
     "CollectionLearning",
+    "CollectionMatrices",
     "CollectionWrites",
     "Comparison",
+    "Condition",
     "Consistency",
     "Duplicates",
     "Fields",
@@ -66,4 +71,5 @@ __all__ = [
     "errors",
     "local",
     "results",
+    "where",
 ]

@@ -155,8 +155,8 @@ class Job:
     id: int
     collection: str
     kind: str
-    """`backfill` computes the values of a field from the thumbnails; `delete_matching` deletes by filter;
-    `find_duplicates` puts duplicates into groups."""
+    """`backfill` computes the values of a field from the thumbnails; `update_matching` and `delete_matching` work by
+    a filter; `find_duplicates` puts duplicates into groups."""
     field: str
     """The field that the job is for; empty for other kinds than `backfill`."""
     state: str
@@ -189,7 +189,7 @@ class Job:
         return self.done / total if total and self.state != "done" else float(self.state in ("done", "waiting"))
 
     def __repr__(self) -> str:
-        work = "duplicates" if self.kind == "find_duplicates" else "deletion"
+        work = {"find_duplicates": "duplicates", "update_matching": "update"}.get(self.kind, "deletion")
         what = f"{self.field} for {self.collection}" if self.field else f"{work} in {self.collection}"
         facts = [
             self.state,

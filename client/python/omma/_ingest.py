@@ -10,7 +10,7 @@ from __future__ import annotations
 import dataclasses
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
@@ -27,13 +27,13 @@ from omma._session import Session
 from omma._settings import Settings
 from omma._sync._connection import Connection
 from omma._window import Entry, Window
-from omma.results import EFFECTS, Duplicate, Failure, Report
+from omma.results import Failure, Report
 
 _Response = TypeVar("_Response", bound=Message)
 
 # Seconds for a single lookup.
 _LOOKUP_TIMEOUT = 40.0
-# Most images per lookup. Each may have 64 KiB of attributes, and all must fit into one message.
+# Most images per lookup.
 _LOOKUP_IMAGES = 250
 # Most lookups of an image that other clients keep changing.
 _MAX_LOOKUPS = 20
@@ -57,7 +57,9 @@ class Ingest:
         prefix: str,
         attributes: Callable[[str], Mapping[str, Any]] | None,
         replace_attributes: bool,
+        ids: Iterable[str | int] | None = None,
         replace: bool = False,
+        drop_picture: bool = False,
         reencode: bool = False,
         find_duplicates: bool = False,
         progress: bool | None,
@@ -67,9 +69,9 @@ class Ingest:
         settings = dataclasses.replace(settings, timeout=_LOOKUP_TIMEOUT)
         self._connection, self._session, self._collection = Connection(settings, session), session, collection
         self._server = settings.server
-        self._source, self._prefix, self._attributes = _sources.open_source(source), prefix, attributes
+        self._source, self._prefix, self._attributes = _sources.open_source(source, ids), prefix, attributes
         self._replace_attributes, self._reencode, self._find_copies = replace_attributes, reencode, find_duplicates
-        self._may_replace = replace or not self._source.has_made_ids
+        self._may_replace, self._drop_picture = replace or not self._source.has_made_ids, drop_picture
         self._report = Report(skipped=self._source.skipped)
         self._progress, self._describe = ProgressLine(progress), partial(ingest_line, self._report, self._source.total)
         # Guards the fields below and the report. Each thread has a condition of its own: if all waited for the same one,
@@ -147,6 +149,7 @@ class Ingest:
             named = {"embeddings": item.embeddings} if item.embeddings else None
             image = _pictures.new_image(image_id, item.picture, named, item.attributes, more)
             image.reencode, image.find_duplicates = self._reencode, self._find_copies
+            image.drop_picture = self._drop_picture and not image.picture
         except ValueError as error:
             # InvalidArgumentError is a ValueError, too. protobuf raises others for ids that are not valid UTF-8.
             return self._add_failure(image_id.encode(errors="replace").decode(), error)
@@ -157,12 +160,8 @@ class Ingest:
             self._images_read.notify()
 
     def _add_failure(self, image_id: str, error: Exception) -> None:
-        reason, message = "INVALID_ARGUMENT", str(error)
-        if isinstance(error, errors.OmmaError):
-            reason = error.reason
-            message = f"{error.message}: {error.advice}" if error.advice else error.message
         with self._lock:
-            self._report.failed.append(Failure(image_id, reason, message))
+            self._report.failed.append(Failure._from_error(image_id, error))
 
     def _wait_until(self, condition: Callable[[], bool]) -> None:
         """Waits while holding the lock. Cancels a stream that does not answer, so that a new one is opened."""
@@ -243,8 +242,12 @@ class Ingest:
     def _look_up(self, ids: Sequence[str]) -> Mapping[str, pb.Image]:
         """Returns the stored images by id."""
         request = pb.BatchGetImagesRequest(collection=self._collection, ids=ids, session_tokens=self._session.tokens())
-        response = self._ask("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE)
-        return {image.id: image for image in response.images}
+        images: dict[str, pb.Image] = {}
+        while request.ids:
+            response = self._ask("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, MAX_OUTAGE)
+            images.update((image.id, image) for image in response.images)
+            request.ids[:] = response.remaining_ids
+        return images
 
     def _ask(self, method: str, request: Message, response_type: type[_Response], max_outage: float) -> _Response:
         """Repeats a call while the server is away."""
@@ -337,10 +340,5 @@ class Ingest:
                     return self._end(error)
                 self._add_failure(response.result.id, error)
             else:
-                effect = EFFECTS[response.result.effect]
-                setattr(self._report, effect, getattr(self._report, effect) + 1)
-                if response.result.duplicates:
-                    self._report.duplicates[response.result.id] = [
-                        Duplicate._from_proto(copy) for copy in response.result.duplicates
-                    ]
+                self._report._count(response.result)
             self._remove(entry)

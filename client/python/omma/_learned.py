@@ -10,7 +10,7 @@ from typing import Literal, TypeAlias
 
 from omma._boxes import Box, box_of
 from omma._proto import api_pb2 as pb
-from omma._values import to_datetime
+from omma._values import Value, attributes_from_proto, to_datetime
 
 Method: TypeAlias = Literal["none", "whitening", "lda"]
 """How a projection is fitted. `none` leaves the embeddings as they are. `whitening` shrinks the directions in which images
@@ -47,10 +47,12 @@ class Learned:
     """The job that backfills the field."""
 
     def __repr__(self) -> str:
-        lines = [f"learned from {self.images:,} images in {self.classes:,} classes; added {self.field or 'nothing'}"]
+        outcome = f"added {self.field}" if self.field else "a real run would add a field, but this was a dry run"
+        outcome = "no method is clearly better" if self.method == "none" else f"{self.method} is best; {outcome}"
+        lines = [f"learned from {self.images:,} images in {self.classes:,} classes; {outcome}"]
         for name, trials in (("known", self.known_classes), ("new", self.new_classes)):
             figures = ", ".join(f"{method} {quality.mean_average_precision:.3f}" for method, quality in trials.items())
-            lines += [f"  mean average precision on {name} classes: {figures}"] if trials else []
+            lines += [f"  mean average precision on held-back images of {name} classes: {figures}"] if trials else []
         return "\n".join(lines)
 
     @staticmethod
@@ -87,19 +89,27 @@ class Subscription:
 
 @dataclass(frozen=True)
 class Event:
-    """An image that matched a subscription when it was stored. It may have been changed or deleted since."""
+    """An image that matched a subscription when it was stored or updated. It may have been changed or deleted since."""
 
     image_id: str
     score: float
     box: Box | None
     """See `Hit.box`."""
     time: datetime
-    """When it was stored, by the clock of a server."""
+    """When it was stored or updated, by the clock of a server."""
     cursor: str = dataclasses.field(repr=False)
     """Pass it to `Subscriptions.events` to go on after this event."""
     after_gap: bool = False
     """Whether events before this one were no longer kept when the reader came for them."""
+    relevance: float | None = None
+    """See `Hit.relevance`."""
+    attributes: dict[str, Value] = dataclasses.field(default_factory=dict, hash=False)
+    """If they were requested: those that the image had when the event was read."""
+    image_deleted: bool = False
+    """If attributes were requested: whether the image was gone by then."""
 
     @staticmethod
     def _from_proto(event: pb.Event, after_gap: bool) -> Event:
-        return Event(event.image_id, event.score, box_of(event), to_datetime(event.time), event.cursor, after_gap)
+        relevance = event.relevance if event.HasField("relevance") else None
+        time, now = to_datetime(event.time), (attributes_from_proto(event.attributes), event.image_deleted)
+        return Event(event.image_id, event.score, box_of(event), time, event.cursor, after_gap, relevance, *now)

@@ -60,9 +60,11 @@ Picture: TypeAlias = str | os.PathLike[str] | bytes | bytearray | memoryview | F
 - the bytes of a picture file;
 - an open binary file;
 - a Pillow image;
-- an array of shape (height, width), (height, width, 3) or (height, width, 4), with integers from 0 to 255 or floats from 0
-  to 1;
-- an embedding: a list or a one-dimensional array of floats."""
+- an array of shape (height, width, channels) with 1, 3 or 4 channels, of integers from 0 to 255 or floats from 0 to 1; or
+  of shape (height, width), of such integers;
+- an embedding: a list or a one-dimensional array of floats.
+
+An array that could be either is an error: a matrix of floats, or a single row or column of numbers."""
 
 
 def new_image(id: str, picture: Any, *attributes: Mapping[str, Any] | None) -> pb.NewImage:
@@ -99,9 +101,17 @@ def embeddings_in(attributes: Any) -> Mapping[Any, Any]:
 
 
 def to_embedding(values: Any) -> pb.Embedding:
-    """Raises InvalidArgumentError unless these are floats."""
+    """Raises InvalidArgumentError unless these are floats: a list, or an array of shape (n,) or (1, n)."""
+    match tuple(getattr(values, "shape", ())):
+        case (1, _):
+            import numpy as np
+
+            values = np.asarray(values)[0]
+        case (_, _, *_) as shape:
+            message = f"an embedding needs the shape (n,) or (1, n), not {shape}"
+            raise invalid_argument(f"{message}; search_many and ingest take a matrix with one in each row")
     try:
-        if values is None or isinstance(values, (bytes, Mapping)):
+        if values is None or isinstance(values, (str, bytes, bytearray, Mapping)):
             raise TypeError(f"this is {values!r:.30}")
         if packed := _packed(values):
             return pb.Embedding.FromString(packed)
@@ -109,6 +119,22 @@ def to_embedding(values: Any) -> pb.Embedding:
     except (TypeError, ValueError) as error:
         hint = "pass pictures one by one, or use search_many or ingest"
         raise invalid_argument(f"a list must be an embedding, with floats only: {error}; {hint}") from None
+
+
+def matrix_rows(value: Any) -> Any:
+    """Returns an array's embeddings as a NumPy matrix, and None if it is no array of numbers. Raises InvalidArgumentError
+    unless it has the shape (images, n) and floats.
+    """
+    if not hasattr(value, "shape") or hasattr(value, "columns") or not hasattr(value, "__array__"):
+        return None
+    import numpy as np
+
+    matrix = np.asarray(value)
+    if matrix.dtype.kind not in "buif":
+        return None
+    if matrix.ndim != 2 or matrix.dtype.kind != "f":
+        raise invalid_argument(f"a matrix needs floats and an embedding in each row, not {matrix.dtype} {matrix.shape}")
+    return matrix
 
 
 def _packed(values: Any) -> bytes | None:
@@ -129,6 +155,8 @@ def _packed(values: Any) -> bytes | None:
 
 def to_content(picture: Any) -> bytes | pb.Embedding:
     """Returns the bytes of a picture file, or an embedding. Raises InvalidArgumentError for unsupported objects."""
+    if isinstance(picture, pb.Embedding):
+        return picture
     shape = getattr(picture, "shape", None)
     if (shape is not None and len(shape) == 1) or isinstance(picture, (list, tuple)) or type(picture).__name__ == "array":
         return to_embedding(picture)
@@ -213,6 +241,12 @@ def _encode_array(picture: Any) -> bytes:
     array = np.asarray(picture)
     if array.dtype.kind not in "buif":
         raise invalid_argument(f"a picture needs an array of numbers, not of {array.dtype}")
+    is_line = array.size > 4 and array.size in array.shape
+    if is_line or (array.ndim == 2 and array.dtype.kind == "f"):
+        one = "array.ravel()" if is_line else "a row; search_many and ingest take a whole matrix"
+        picture_hint = "a Pillow image" if is_line else "array[:, :, None]"
+        doubt = f"an array of {array.dtype} with the shape {array.shape} may be embeddings or a grey picture"
+        raise invalid_argument(f"{doubt}. For an embedding, pass {one}. For a picture, pass {picture_hint}")
     if array.ndim == 2:
         array = array[:, :, None]
     if array.ndim != 3 or array.shape[2] not in (1, 3, 4) or 0 in array.shape:

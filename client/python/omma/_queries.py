@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from itertools import chain
-from typing import Any, Literal, TypeAlias, TypedDict
+from typing import Any, Literal, TypeAlias, TypedDict, TypeVar
 
 from omma._boxes import to_box
 from omma._filters import Filter, to_filter
-from omma._pictures import Picture, to_content
+from omma._pictures import Picture, to_content, to_embedding
 from omma._proto import api_pb2 as pb
-from omma._values import check_ids, check_number, check_text
+from omma._values import check_ids, check_names, check_number, check_text
 from omma.errors import FILE_NOT_FOUND, InvalidArgumentError, invalid_argument
 from omma.results import Hit, Image
 
@@ -20,6 +20,8 @@ _LESS_WEIGHT = -0.5
 _MAX_QUERIES = 64
 _MAX_BATCH_BYTES = 24 << 20
 _TARGETS = ("picture", "embedding", "image_id", "text")
+
+_Query = TypeVar("_Query", pb.Query, pb.EmbedInput)
 
 
 Fields: TypeAlias = str | Iterable[str] | Mapping[str, float]
@@ -118,6 +120,12 @@ def create_query(options: Mapping[str, Any], defaults: Mapping[str, Any] | None 
     return query
 
 
+def hit_contents(attributes: bool | str | Iterable[str], thumbnail: bool) -> dict[str, Any]:
+    """Returns the fields of a request that say what its hits bring."""
+    names = [] if isinstance(attributes, bool) else check_names("attributes=", attributes)
+    return {"include_attributes": attributes is True, "attribute_names": names, "include_thumbnail": thumbnail}
+
+
 def _to_fields(fields: Any) -> list[pb.WeightedField]:
     try:
         names = [fields] if isinstance(fields, str) else fields
@@ -175,6 +183,8 @@ def _to_target(part: Mapping[str, Any]) -> pb.Term:
         return target(text=check_text("text=", value))
     if isinstance(value, (Hit, Image)):
         raise invalid_argument(f"this is a stored image; search for similar ones with image_id={value.id!r}")
+    if name == "embedding":
+        return target(embedding=to_embedding(value))
     try:
         content = to_content(value)
     except InvalidArgumentError as error:
@@ -184,9 +194,9 @@ def _to_target(part: Mapping[str, Any]) -> pb.Term:
     return target(picture=content) if isinstance(content, bytes) else target(embedding=content)
 
 
-def batches(queries: Iterable[pb.Query]) -> Iterator[list[pb.Query]]:
+def batches(queries: Iterable[_Query]) -> Iterator[list[_Query]]:
     """Splits queries into batches that fit into one call."""
-    batch: list[pb.Query] = []
+    batch: list[_Query] = []
     size = 0
     for query in chain(queries, [None]):
         query_size = query.ByteSize() if query else 0

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeAlias, get_args
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
 from omma._boxes import Box, box_of
 from omma._proto import api_pb2 as pb
+from omma._tables import to_frame
 from omma._values import Value, attributes_from_proto
 from omma.errors import invalid_argument
+
+if TYPE_CHECKING:
+    import pandas
 
 DuplicateKind: TypeAlias = Literal["identical", "same_picture", "part_of", "another_shot", "raw_pair"]
 """What two pictures are to each other. The first three are copies.
@@ -142,9 +147,24 @@ class DuplicateGroup:
         """The ids of the others."""
         return [image.id for image in self.images if not image.keep]
 
+    def to_pandas(self) -> pandas.DataFrame:
+        """Returns a row for each image: see `Duplicates.to_pandas`."""
+        return groups_to_frame([self])
+
     @staticmethod
     def _from_proto(group: pb.DuplicateGroup) -> DuplicateGroup:
         return DuplicateGroup(group.group_id, [DuplicateImage._from_proto(image) for image in group.images])
+
+
+def groups_to_frame(groups: Iterable[DuplicateGroup]) -> pandas.DataFrame:
+    """Returns a row for each image of these groups."""
+
+    def row(group: DuplicateGroup, image: DuplicateImage) -> dict[str, Mapping[str, Any]]:
+        own = {"group": group.id, **vars(image), "relation": None, "file_attributes": None}
+        return {"": own | (vars(image.relation) if image.relation else {}), "file": image.file_attributes}
+
+    always = ["group", "id", "kind", "keep", "reason", "decision"]
+    return to_frame((row(group, image) for group in groups for image in group.images), always)
 
 
 @dataclass(frozen=True)

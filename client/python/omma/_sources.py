@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any, Protocol, TypeAlias
 
 from omma._folders import UNSUPPORTED, extension, list_folder
-from omma._pictures import Picture, embeddings_in
+from omma._pictures import Array, Picture, embeddings_in, matrix_rows, to_embedding
+from omma._tables import with_id_column
 from omma._values import is_missing
-from omma.errors import invalid_argument, missing_file
+from omma.errors import InvalidArgumentError, invalid_argument, missing_file
 
 
 class Table(Protocol):
@@ -29,11 +30,12 @@ class Table(Protocol):
 
 _Id: TypeAlias = str | int
 _Entry: TypeAlias = str | os.PathLike[str] | tuple[_Id, Picture] | tuple[_Id, Picture, Mapping[str, Any]] | Mapping[str, Any]
-Source: TypeAlias = str | os.PathLike[str] | Table | Iterable[_Entry]
+Source: TypeAlias = str | os.PathLike[str] | Table | Array | Iterable[_Entry]
 """A source of images for `ingest`:
 
 - a folder: all pictures in it and its subfolders. The id of a picture is its path in the folder;
 - an iterable of paths, which are also the ids, `(id, picture)`, `(id, picture, attributes)`, or dicts;
+- a matrix of floats with an embedding in each row. The ids are those of `ids=`, or else the row numbers;
 - a pandas DataFrame or a Hugging Face dataset;
 - the path of a `.parquet` file, or an iterable of such paths. Requires pyarrow. They are tables, in which `embeddings` is a
   struct. The row numbers of files in an iterable follow their paths: `part-1.parquet#0`.
@@ -75,8 +77,12 @@ class Items:
     """Whether the ids are made of the names of files, which another folder may have, too."""
 
 
-def open_source(source: Any) -> Items:
-    """Raises InvalidArgumentError for unsupported sources."""
+def open_source(source: Any, ids: Iterable[str | int] | None = None) -> Items:
+    """`ids` are those of a matrix's rows. Raises InvalidArgumentError for unsupported sources."""
+    if (matrix := matrix_rows(source)) is not None:
+        return _read_matrix(matrix, range(len(matrix)) if ids is None else ids)
+    if ids is not None:
+        raise invalid_argument("ids= is for the rows of a matrix; a table has them in its column id")
     if isinstance(source, (str, os.PathLike)):
         path = Path(source).expanduser()
         if path.is_dir() and _is_parquet(path):
@@ -115,6 +121,13 @@ def open_source(source: Any) -> Items:
     return Items(_read_entries(source), total)
 
 
+def _read_matrix(matrix: Any, ids: Iterable[str | int]) -> Items:
+    all_ids = [ids] if isinstance(ids, str) else [*ids]
+    if len(all_ids) != len(matrix):
+        raise invalid_argument(f"the matrix has {len(matrix):,} rows, but ids= has {len(all_ids):,} ids")
+    return Items((new_item(number, id, matrix[number]) for number, id in enumerate(all_ids)), len(matrix))
+
+
 def _read_entries(entries: Iterable[Any]) -> Iterator[Item]:
     for number, entry in enumerate(entries):
         if _is_parquet(entry):
@@ -129,16 +142,17 @@ def _to_item(number: int, entry: Any) -> Item:
         case str() | os.PathLike():
             return Item(Path(entry).as_posix(), entry)
         case (image_id, picture):
-            return _item(number, image_id, picture)
+            return new_item(number, image_id, picture)
         case (image_id, picture, attributes) if attributes is None or hasattr(attributes, "keys"):
-            return _item(number, image_id, picture, {} if attributes is None else attributes)
+            return new_item(number, image_id, picture, {} if attributes is None else attributes)
         case Mapping():
             return _row_to_item(number, entry)
     expected = "a path, (id, picture), (id, picture, attributes) or a dict; enumerate(pictures) numbers pictures"
     raise invalid_argument(f"entry {number} of the source is of type {type(entry).__name__}, but must be {expected}")
 
 
-def _item(number: int | str, image_id: Any, picture: Any, attributes: Mapping[str, Any] | None = None) -> Item:
+def new_item(number: int | str, image_id: Any, picture: Any, attributes: Mapping[str, Any] | None = None) -> Item:
+    """Turns the id into a text. An item without a usable one has an error, and is named by its `number`."""
     if is_missing(image_id):
         return Item(f"entry {number}", None, error="it has no id")
     if isinstance(image_id, bytes):
@@ -151,24 +165,30 @@ def _item(number: int | str, image_id: Any, picture: Any, attributes: Mapping[st
 def _row_to_item(number: int | str, row: Mapping[Any, Any], picture_column: str | None = None) -> Item:
     column = picture_column or next((name for name in _PICTURE_COLUMNS if not is_missing(row.get(name))), None)
     if column is None and embeddings_in(row):
-        return _item(number, row.get("id", number), None, {name: value for name, value in row.items() if name != "id"})
+        return new_item(number, row.get("id", number), None, {name: value for name, value in row.items() if name != "id"})
     if column is None:
         return Item(str(row.get("id", number)), None, error=f"no picture in the columns {', '.join(_PICTURE_COLUMNS)}")
     picture = row[column]
     path = picture.get("path") if isinstance(picture, Mapping) else picture
     default_id = path if isinstance(path, (str, os.PathLike)) else number
     attributes = {name: value for name, value in row.items() if name not in ("id", column)}
-    return _item(number, row.get("id", default_id), picture, attributes)
+    item = new_item(number, row.get("id", default_id), picture, attributes)
+    try:
+        return replace(item, picture=to_embedding(picture)) if column == "embedding" else item
+    except InvalidArgumentError as error:
+        return replace(item, error=error.message)
 
 
 def _read_table(table: Any) -> Items:
+    table = with_id_column(table)
     columns = [str(name) for name in table.columns]
     if not set(columns) & {*_PICTURE_COLUMNS, "embeddings"}:
+        others = [name for name in columns if name != "id"]
         hint = (
-            f"rename one of {', '.join(columns)}: table.rename(columns={{{columns[0]!r}: 'path'}})"
-            if columns
-            else "it is empty"
+            f"if one has pictures, rename it: table.rename(columns={{{others[0]!r}: 'path'}})" if others else "it has none"
         )
+        if "id" in columns:
+            hint = f"to change the attributes of stored images, use update_many(table); or {hint}"
         raise invalid_argument(f"the table needs one of the columns {', '.join(_PICTURE_COLUMNS)}; {hint}")
     rows = (dict(zip(columns, row, strict=True)) for row in table.itertuples(index=False, name=None))
     return Items((_row_to_item(number, row) for number, row in enumerate(rows)), len(table))

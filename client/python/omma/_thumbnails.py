@@ -8,6 +8,7 @@ from typing import Any
 from omma._proto import api_pb2 as pb
 from omma._session import Session
 from omma._settings import Settings
+from omma._sync._batches import all_images
 from omma._sync._connection import Connection
 from omma.errors import OmmaError
 
@@ -36,8 +37,7 @@ class Thumbnails:
             collection=self._collection, ids=ids, include_thumbnail=True, consistency=pb.CONSISTENCY_ANY
         )
         try:
-            response = connection.call("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, retries=0)
-            return {image.id: image.thumbnail for image in response.images if image.thumbnail}
+            return {image.id: image.thumbnail for image in all_images(connection, request, retries=0) if image.thumbnail}
         except OmmaError:
             return {}
         finally:

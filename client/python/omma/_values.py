@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from numbers import Number
 from typing import Any, TypeAlias
 
 from omma._proto import api_pb2 as pb
@@ -18,6 +19,10 @@ Value: TypeAlias = str | int | float | bool | datetime | list[str]
 MAX_DIMENSION = 8192
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _INTEGERS = range(-(2**63), 2**63)
+_NUMBERS = (
+    "to filter by its members, pass [str(n) for n in numbers]; for ranges, use one attribute for each number; to only keep "
+    "it, pass json.dumps(numbers); for an embedding, use add_field(name, dimension=…) and embeddings={name: numbers}"
+)
 
 
 def is_missing(value: Any) -> bool:
@@ -41,6 +46,12 @@ def check_ids(ids: Any) -> list[str]:
     if isinstance(ids, str) or not hasattr(ids, "__iter__"):
         raise invalid_argument(f"pass a list of ids, not {ids!r:.60}")
     return [check_text("an id", id) for id in ids]
+
+
+def check_names(what: str, names: Any) -> list[str]:
+    """Returns a list of one name or of several. Raises InvalidArgumentError for other types."""
+    is_several = isinstance(names, Iterable) and not isinstance(names, str)
+    return [check_text(f"each of {what}", name) for name in (names if is_several else [names])]
 
 
 def flatten_ids(ids: Iterable[str | Iterable[str]]) -> list[str]:
@@ -79,6 +90,10 @@ def to_proto(name: str, value: Any) -> pb.AttributeValue:
         case list() | tuple() | set() | frozenset() if all(isinstance(text, str) for text in value):
             texts = value if isinstance(value, (list, tuple)) else sorted(value)
             return pb.AttributeValue(string_list_value=pb.StringList(values=texts))
+        case list() | tuple() | set() | frozenset() if all(isinstance(number, Number) for number in value):
+            raise invalid_argument(
+                f"the attribute {name!r} is a list of numbers, but lists can only have texts", advice=_NUMBERS
+            )
     supported = "texts, finite numbers of 64 bits, booleans, times and lists of texts"
     raise invalid_argument(f"the attribute {name!r} has the value {value!r:.60}; supported are {supported}")
 

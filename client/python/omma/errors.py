@@ -51,6 +51,7 @@ _ADVICE = {
     "COLLECTION_EXISTS": "use it, or choose another name",
     "COLLECTION_DELETING": "wait until the old collection is gone, or choose another name",
     "COLLECTION_IN_USE": "switch its alias with db.set_alias(…), or delete it with db.delete_alias(…)",
+    "IMAGE_HAS_PICTURE": "in Python, use update_attributes(…) or update_many(…), or pass drop_picture=True",
     "ALIAS_NOT_FOUND": "list all with db.aliases()",
     "FIELD_NOT_FOUND": "info().fields lists the models of a collection, and add_model(…) adds one",
     "FIELD_IN_USE": "add another model and wait for it, or choose another default with update(default_field=…)",
@@ -196,6 +197,8 @@ class PreconditionError(OmmaError):
     - `VECTOR_SPACE_MISMATCH`: the collection has embeddings of another model, or your own.
     - `NOT_CALIBRATED`: `min_relevance` cannot be used, because it is not known what the model's scores mean.
     - `IMAGE_CHANGED`: another client has written the image since it was read. See `CollectionWrites.put_if`.
+    - `CONDITION_NOT_MET`: the image does not satisfy the `condition` of an update.
+    - `IMAGE_HAS_PICTURE`: an embedding would replace a picture, whose thumbnail would be lost.
     - `COLLECTION_IN_USE`: the collection has an alias, and cannot be deleted.
     - `FIELD_IN_USE`: a learned model or a subscription needs the model, or it is the default and no other one is ready.
     - `QUOTA_EXCEEDED`: the tenant or the cluster has as much of something as it may. The message names the limit.

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import base64
 import html
+import warnings
 from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Literal, SupportsIndex, TypeAlias, TypeVar, overload
+from typing import TYPE_CHECKING, Any, SupportsIndex, TypeVar, overload
 
 from omma._boxes import Box, box_of
+from omma._evaluation import Evaluation
 from omma._info import CollectionInfo, Field, Job, Node, Quantization, Status
 from omma._learned import Event, Learned, Method, Quality, Subscription
+from omma._matrices import Classification, Embeddings
 from omma._proto import api_pb2 as pb
 from omma._relations import Duplicate, DuplicateCount, DuplicateGroup, DuplicateImage, DuplicateKind, Relation
+from omma._reports import Effect, Failure, PutResult, Report
+from omma._tables import to_frame
 from omma._values import Value, attributes_from_proto, from_proto, to_datetime
 from omma.errors import invalid_argument
 
@@ -28,7 +33,9 @@ if TYPE_CHECKING:
 
 # What the API reference shows.
 __all__ = [
+    "Answers",
     "Box",
+    "Classification",
     "CollectionInfo",
     "Duplicate",
     "DuplicateCount",
@@ -36,6 +43,8 @@ __all__ = [
     "DuplicateImage",
     "DuplicateKind",
     "Effect",
+    "Embeddings",
+    "Evaluation",
     "Event",
     "Facet",
     "Failure",
@@ -58,21 +67,25 @@ __all__ = [
     "Subscription",
 ]
 
-Effect: TypeAlias = Literal["created", "replaced", "unchanged"]
-"""The effect of a put. `unchanged` means that the same picture and attributes were already stored."""
-
-EFFECTS: Mapping[int, Effect] = {
-    pb.PUT_EFFECT_CREATED: "created",
-    pb.PUT_EFFECT_REPLACED: "replaced",
-    pb.PUT_EFFECT_UNCHANGED: "unchanged",
-}
-
 # Most pictures that a notebook displays for one result.
 _MAX_DISPLAYED = 60
 
 
+class _Displayed:
+    """A record that fetches its thumbnail when a notebook displays it. This is no field, so that `asdict` leaves it out."""
+
+    _thumbnails: Thumbnails | None = None
+
+    def _fetching(self, thumbnails: Thumbnails) -> Self:
+        object.__setattr__(self, "_thumbnails", thumbnails)
+        return self
+
+    def _repr_html_(self: Any) -> str:
+        return Gallery([self])._repr_html_()
+
+
 @dataclass(frozen=True)
-class Hit:
+class Hit(_Displayed):
     """An image that a search found."""
 
     id: str
@@ -95,21 +108,41 @@ class Hit:
     """See `Image.fields`."""
     scores: dict[str, float] = field(default_factory=dict, repr=False)
     """The cosine by each field that has scored the image, if the search has used several."""
+    thumbnail: bytes | None = field(default=None, repr=False)
+    """See `Image.thumbnail`."""
 
     def __getitem__(self, name: str) -> Value:
         """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
         return (self.file_attributes | self.fields | self.attributes)[name]
+
+    def _row(self) -> dict[str, Mapping[str, Any]]:
+        own = {"id": self.id, "score": self.score, "relevance": self.relevance, "seed_id": self.seed_id or None}
+        place = {"box": self.box, "verified": self.verified if self.box else None, "thumbnail": self.thumbnail}
+        scores = {f"score_{name}": score for name, score in sorted(self.scores.items())}
+        return {"": own | place | scores, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
 
     @staticmethod
     def _from_proto(hit: pb.Hit) -> Hit:
         relevance = hit.relevance if hit.HasField("relevance") else None
         own, of_file = attributes_from_proto(hit.attributes), attributes_from_proto(hit.file_attributes)
         fields, scores = attributes_from_proto(hit.fields), dict(hit.scores)
-        return Hit(hit.id, hit.score, own, relevance, of_file, box_of(hit), hit.verified, hit.seed_id, fields, scores)
+        return Hit(
+            hit.id,
+            hit.score,
+            own,
+            relevance,
+            of_file,
+            box_of(hit),
+            hit.verified,
+            hit.seed_id,
+            fields,
+            scores,
+            hit.thumbnail or None,
+        )
 
 
 @dataclass(frozen=True)
-class Image:
+class Image(_Displayed):
     """A stored image. Omma does not keep the original picture."""
 
     id: str
@@ -144,6 +177,13 @@ class Image:
         """Returns an attribute: your own, or else a field's or the file's. Raises KeyError if the image does not have it."""
         return (self.file_attributes | self.fields | self.attributes)[name]
 
+    def _row(self) -> dict[str, Mapping[str, Any]]:
+        import numpy as np
+
+        own: dict[str, Any] = {"id": self.id, "thumbnail": self.thumbnail}
+        own |= {f"embedding_{name}": np.asarray(values) for name, values in self.embeddings.items()}
+        return {"": own, "attribute": self.attributes, "field": self.fields, "file": self.file_attributes}
+
     @staticmethod
     def _from_proto(image: pb.Image) -> Image:
         attributes = attributes_from_proto(image.attributes)
@@ -165,7 +205,9 @@ class Gallery(list[_Record]):
 
     def __init__(self, records: Iterable[_Record] = (), thumbnails: Thumbnails | None = None) -> None:
         super().__init__(records)
-        self._thumbnails = thumbnails
+        if thumbnails:
+            for record in self:
+                record._fetching(thumbnails)
 
     @overload
     def __getitem__(self, index: SupportsIndex) -> _Record: ...
@@ -184,32 +226,24 @@ class Gallery(list[_Record]):
         return self[:]
 
     def to_pandas(self) -> pandas.DataFrame:
-        """Returns a DataFrame with the columns `id`, `score` (for hits), `relevance`, `seed_id`, `box` and `verified` (if
-        they have them), and one for each attribute. An attribute that is named like one of the first is in a column such as
-        `attribute_id`. Requires pandas.
-        """
-        try:
-            import pandas
-        except ImportError as error:
-            raise ImportError("to_pandas needs pandas: pip install 'omma[pandas]'") from error
+        """Returns a row for each record. Requires pandas.
 
-        fields = ["id", "score"] if isinstance(self, Hits) else ["id"]
-        fields += ["relevance"] if any(_relevance(record) for record in self) else []
-        fields += ["seed_id"] if any(_reason(record) for record in self) else []
-        fields += ["box", "verified"] if any(_place(record) for record in self) else []
-        names = {name: name for record in self for name in record.attributes}
-        for name in fields:
-            if name in names:
-                names[name] = f"attribute_{name}"
-                while names[name] in names:
-                    names[name] += "_"
-        rows = [
-            {name: getattr(record, name) for name in fields}
-            | {names[name]: value for name, value in record.attributes.items()}
-            for record in self
-        ]
-        # Without rows, the columns must exist all the same.
-        return pandas.DataFrame(rows, columns=None if rows else fields)
+        It has each of these columns for which some record has a value:
+
+        - `id` and `thumbnail`;
+        - of hits: `score`, `relevance`, `seed_id`, `box`, `verified`, and `score_NAME` for each of several fields;
+        - of images: `embedding`, or `embedding_NAME` for each of several fields;
+        - the attributes, the computed fields, and the attributes of the files. One whose name is taken is in a column such
+          as `attribute_id` or `file_width`.
+
+        Only what Omma notes for its own use is left out: `digest`, `etag`, `created` and `needs_picture`.
+        """
+        table = to_frame((record._row() for record in self), ["id", "score"] if isinstance(self, Hits) else ["id"])
+        if any(_place(record) for record in self):
+            table["verified"] = table["verified"].eq(True)
+        embedded = {name for record in self if isinstance(record, Image) for name in record.embeddings}
+        is_single = len(embedded) == 1 and "embedding" not in table
+        return table.rename(columns={f"embedding_{embedded.pop()}": "embedding"}) if is_single else table
 
     def __repr__(self) -> str:
         """One line for each image, for terminals. Notebooks display pictures instead."""
@@ -218,12 +252,16 @@ class Gallery(list[_Record]):
 
     def _repr_html_(self) -> str:
         displayed = self[:_MAX_DISPLAYED]
-        thumbnails = {r.id: r.thumbnail for r in displayed if isinstance(r, Image) and r.thumbnail}
-        missing = [r.id for r in displayed if r.id not in thumbnails]
-        if missing and self._thumbnails:
-            thumbnails |= self._thumbnails.fetch(missing)
+        # The records may be of several collections.
+        missing = [(r._thumbnails, r.id) for r in displayed if r._thumbnails and not r.thumbnail]
+        fetched: dict[Thumbnails | None, Mapping[str, bytes]] = {
+            source: source.fetch([id for own, id in missing if own is source]) for source in dict(missing)
+        }
         rest = f"<p>… and {len(self) - _MAX_DISPLAYED:,} more</p>" if len(self) > _MAX_DISPLAYED else ""
-        cards = "".join(_card(r, thumbnails.get(r.id)) for r in displayed) or "<p>No images.</p>"
+        cards = (
+            "".join(_card(r, r.thumbnail or fetched.get(r._thumbnails, {}).get(r.id)) for r in displayed)
+            or "<p>No images.</p>"
+        )
         notes = "".join(f"<p>⚠ {html.escape(note)}</p>" for note in self._notes())
         return f'{notes}<div style="display:flex;flex-wrap:wrap;gap:12px">{cards}</div>{rest}'
 
@@ -301,6 +339,8 @@ class Hits(Gallery[Hit]):
     missing_counts: Mapping[str, int] = MappingProxyType({})
     """For each field that the search has used, the number of images that lack it, if any do. It could not find them by
     that."""
+    next_page: str = ""
+    """Pass it to `Collection.search` as `after` to get the next hits. Empty after the last ones."""
 
     def _notes(self) -> list[str]:
         unknown = [unknown_words_message(self.unknown_words)] if self.unknown_words else []
@@ -310,11 +350,21 @@ class Hits(Gallery[Hit]):
     @staticmethod
     def _from_proto(response: pb.SearchResponse, thumbnails: Thumbnails) -> Hits:
         hits = Hits(map(Hit._from_proto, response.hits), thumbnails)
-        hits.unknown_words = tuple(response.unknown_words)
+        hits.unknown_words, hits.next_page = tuple(response.unknown_words), response.next_page_token
         hits.fields, hits.missing_counts = tuple(response.fields), dict(response.missing_counts)
         hits.complete = response.coverage.groups_asked == response.coverage.groups_answered
         hits.seconds = response.timings.total.seconds + response.timings.total.nanos / 1e9
         return hits
+
+
+class Answers(list[Hits]):
+    """The hits of each query of `Collection.search_many`."""
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """Returns a row for each hit: its `query` from 0, its `rank` from 1, and all of `Gallery.to_pandas`."""
+        rows = ((query, rank, hit._row()) for query, hits in enumerate(self) for rank, hit in enumerate(hits, 1))
+        numbered = (row | {"": {"query": query, "rank": rank, **row[""]}} for query, rank, row in rows)
+        return to_frame(numbered, ["query", "rank", "id", "score"])
 
 
 class Facet(list[tuple[Value, int]]):
@@ -323,72 +373,14 @@ class Facet(list[tuple[Value, int]]):
     truncated: bool = False
     """Whether the attribute has more values."""
 
+    def to_pandas(self) -> pandas.DataFrame:
+        """Returns the columns `value` and `count`. Warns if the attribute has more values. Requires pandas."""
+        if self.truncated:
+            warnings.warn(f"these are only the {len(self):,} most frequent values: see limit=", stacklevel=2)
+        return to_frame(({"": {"value": value, "count": count}} for value, count in self), ["value", "count"])
+
     @staticmethod
     def _from_proto(counts: pb.AttributeCounts) -> Facet:
         facet = Facet((from_proto(count.value), count.image_count) for count in counts.values)
         facet.truncated = counts.truncated
         return facet
-
-
-@dataclass(frozen=True)
-class PutResult:
-    """The outcome of a put with `find_duplicates=True`."""
-
-    effect: Effect
-    duplicates: list[Duplicate]
-    """See `Duplicates.search`. Images that are stored at the same time do not find each other."""
-
-    @staticmethod
-    def _from_proto(result: pb.PutResult) -> PutResult:
-        return PutResult(EFFECTS[result.effect], [Duplicate._from_proto(copy) for copy in result.duplicates])
-
-
-@dataclass(frozen=True)
-class Failure:
-    """An image that an ingest could not store."""
-
-    id: str
-    reason: str
-    """A stable identifier, such as `INVALID_PICTURE`: see `omma.errors`."""
-    message: str
-    """What went wrong, and what to do."""
-
-    def __str__(self) -> str:
-        printable = "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in self.id)
-        return f"{printable}: {self.message} [{self.reason}]"
-
-
-@dataclass
-class Report:
-    """The outcome of an ingest."""
-
-    created: int = 0
-    replaced: int = 0
-    """Images whose picture or attributes changed."""
-    unchanged: int = 0
-    """Images that were already stored."""
-    failed: list[Failure] = field(default_factory=list)
-    """Images that could not be stored."""
-    skipped: int = 0
-    """Files of a folder that are hidden, or not pictures."""
-    seconds: float = 0.0
-    duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
-    """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `PutResult.duplicates`."""
-
-    @property
-    def processed(self) -> int:
-        """Number of images that were stored, unchanged or failed."""
-        return self.created + self.replaced + self.unchanged + len(self.failed)
-
-    def __repr__(self) -> str:
-        counts = (
-            f"{self.created:,} new, {self.replaced:,} replaced, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
-        )
-        if self.duplicates:
-            counts += f", {len(self.duplicates):,} with copies or other shots"
-        if self.skipped:
-            counts += f", {self.skipped:,} other files skipped"
-        failures = "".join(f"\n  {failure}" for failure in self.failed[:10])
-        rest = f"\n  … and {len(self.failed) - 10:,} more in .failed" if len(self.failed) > 10 else ""
-        rate = self.processed / self.seconds if self.seconds else 0
-        return f"{counts} in {self.seconds:.1f} s ({rate:.0f}/s){failures}{rest}"

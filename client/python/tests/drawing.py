@@ -1,10 +1,14 @@
-"""Draws test pictures."""
+"""Draws test pictures, and finds real ones."""
 
 import io
+from pathlib import Path
 
 import numpy as np
 from numpy.typing import NDArray
 from PIL import Image
+
+ROOT = Path(__file__).resolve().parents[3]
+PHOTOS = ROOT / "integration-tests/tests/cluster/real_models"
 
 
 def draw(seed: int, height: int = 96, width: int = 128) -> NDArray[np.uint8]:

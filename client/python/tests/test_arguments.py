@@ -31,7 +31,14 @@ def read(file: Any, times: int = 1) -> Any:
 
 @pytest.mark.parametrize(
     "picture",
-    [GREY, GREY[:, :, None], GREY / 255, GREY > 0, np.dstack([GREY] * 3), np.dstack([GREY / np.float32(255)] * 4)],
+    [
+        GREY,
+        GREY[:, :, None],
+        GREY[:, :, None] / 255,
+        GREY > 0,
+        np.dstack([GREY] * 3),
+        np.dstack([GREY / np.float32(255)] * 4),
+    ],
 )
 def test_arrays_become_pictures(picture: Any) -> None:
     data = _pictures.to_content(picture)
@@ -60,7 +67,11 @@ WRONG_PICTURES: dict[str, tuple[Any, str]] = {
     "many": (np.zeros((2, 9, 9, 3)), "pass the pictures one by one"),
     "list": ([PILLOW, PILLOW], "pass pictures one by one, or use search_many or ingest"),
     "texts": (np.array([["a"]]), "an array of numbers, not of <U1"),
-    "range": (GREY * 1.0, "floats from 0 to 1; this array of float64 has values from 128 to 128"),
+    "range": (GREY[:, :, None] * 1.0, "floats from 0 to 1; this array of float64 has values from 128 to 128"),
+    "row": (np.full((1, 1280), 0.1), r"\(1, 1280\) may be embeddings or a grey picture.*array.ravel\(\)"),
+    "quantised row": (np.ones((1, 1280), np.uint8), "may be embeddings"),
+    "pooled": (np.full((1280, 1, 1), 0.1), "may be embeddings"),
+    "matrix": (np.full((240, 1280), 0.1), r"search_many and ingest take a whole matrix.*array\[:, :, None\]"),
     "too large": (bytes(32 << 20), "the picture has 34 MB.*Pillow installed"),
 }
 
@@ -88,6 +99,8 @@ def test_ids_of_sources() -> None:
     table = pandas.DataFrame({"path": ["a.jpg"] * 3, "id": [7, None, 8]})
     assert ids(table) == ["7", "it has no id", "8"], "pandas makes floats of these integers"
     assert ids(table[["path"]]) == ["a.jpg"] * 3
+    assert ids(table.set_index("id")) == ids(table)
+    assert "an embedding needs the shape" in ids([{"embedding": GREY}])[0]
     assert ids(enumerate([PILLOW, GREY])) == ["0", "1"]
     assert ids({"x": PILLOW, "y": GREY}.items()) == ["x", "y"]
     assert ids((f"{number}", GREY) for number in itertools.islice(itertools.count(), 2)) == ["0", "1"]
@@ -98,6 +111,9 @@ WRONG_SOURCES: dict[str, tuple[Any, str]] = {
     "dict": ({"x": PILLOW}, r"type dict; pass its items\(\)"),
     "pictures": ([GREY], r"entry 0 .* is of type ndarray.*enumerate\(pictures\) numbers pictures"),
     "attributes": ([("a", GREY, "red")], r"entry 0 .*\(id, picture, attributes\)"),
+    "grey picture": (GREY, "a matrix needs floats"),
+    "results": (pandas.DataFrame({"id": ["a"], "cluster": [1]}), r"use update_many\(table\)"),
+    "twice": (pandas.DataFrame([["a", 1, 2]], columns=["path", "n", "n"]), "several columns with one name"),
     "bucket": ("s3://bucket/pictures", "`omma index` reads buckets"),
     "pattern": ("*.jpg", r"pass the paths: Path\('.'\).glob"),
     "folder": ("Pictres", r"'Pictres' does not exist in the folder /[^:]* \[FILE_NOT_FOUND\]$"),
@@ -124,6 +140,11 @@ def test_large_pictures_are_scaled_down() -> None:
 WRONG_ARGUMENTS: dict[str, tuple[Callable[[Any], Any], str]] = {
     "swapped": (lambda photos: photos.put(PILLOW, "a"), "the id must be a text, not <PIL"),
     "attributes": (lambda photos: photos.put("a", PILLOW, ["red"]), r"must be a dict, such as .*, not \['red'\]"),
+    "numbers": (lambda photos: photos.put("a", PILLOW, sizes=np.arange(3)), r"a list of numbers.*\[str\(n\) for n in"),
+    "picture as embedding": (lambda photos: photos.search(embedding=draw(1)), r"\(n,\) or \(1, n\), not \(96, 128, 3\)"),
+    "path as embedding": (lambda photos: photos.search(embedding=__file__), "must be an embedding"),
+    "too few ids": (lambda photos: photos.ingest(np.eye(3), ids=["a", "b"]), "3 rows, but ids= has 2"),
+    "no value": (lambda photos: photos.update_attributes("a", {"price": None}), r"pass remove=\['price'\]"),
     "function": (lambda photos: photos.ingest([], attributes={"a": 1}), r"a function of an id: lambda id: {'a': 1}"),
     "number as id": (lambda photos: photos.get(5), "the id must be a text, not 5"),
     "one id": (lambda photos: photos.get_many("a.jpg"), "pass a list of ids, not 'a.jpg'"),

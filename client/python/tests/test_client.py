@@ -183,7 +183,7 @@ def test_results_show_themselves(photos: omma.Collection) -> None:
     assert "data:image/jpeg;base64,/9j/" in shown and "&lt;a&gt;" in shown and "<a>" not in shown
     assert repr(hits) == f"{hits[0].score:.3f}  <a>  relevance 0.99  colour=red" and repr(hits[:0]) == "no images"
     table = hits.to_pandas()
-    assert list(table.columns) == ["id", "score", "relevance", "colour"]
+    assert list(table.columns) == ["id", "score", "relevance", "colour", "omma.colours", *hits[0].file_attributes]
     assert "data:image/jpeg" in photos.get_many(["<a>"])[:1]._repr_html_()
 
 

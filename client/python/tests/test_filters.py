@@ -51,3 +51,20 @@ def test_dicts_need_no_quotes(images: omma.Collection) -> None:
         assert images.count(given) == images.count(text) > 0
     with pytest.raises(errors.InvalidArgumentError, match=r"filter= must be a text, such as .*; this is a list"):
         images.count(["a = 1"])  # type: ignore[arg-type]
+
+
+def test_filters_are_joined_without_pasting_texts(images: omma.Collection) -> None:
+    def ids(filter: omma.Filter) -> str:
+        return " ".join(image.id for image in images.list(filter))
+
+    tenant = omma.where("b = $b", b=2)
+    assert (ids(tenant & "a = 1 or a = 3"), ids(tenant & ""), ids({"a": "x"} | tenant)) == ("3", "2 3", "2 3 7")
+    assert ids(tenant & ~omma.where({"id": "2"})) == ids(tenant & omma.where("a in $a", a=range(3, 900))) == "3"
+    assert ids(tenant & omma.where("id not in $seen", seen=[])) == "2 3"
+    assert ids({"id": []}) == ids(omma.where("a = $a", a="x' or a = 'y")) == ""
+    with pytest.raises(errors.InvalidArgumentError):
+        ids(tenant & "a = 1) or (a > 0")
+    with pytest.raises(TypeError, match="with &"):
+        ids(tenant and "a = 1")
+    with pytest.warns(UserWarning, match="compares 'c' with a value of another type"):
+        assert ids({"c": "3"}) == ""

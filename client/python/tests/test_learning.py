@@ -22,7 +22,12 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: 
     with pytest.warns(UserWarning, match="1 ids are of no image, such as 'gone'"):
         tried = things.learn({str(n): n % 10 for n in range(200)} | {"gone": 1}, dry_run=True)
     assert (tried.field, tried.job_id, tried.images, len(things.info().fields)) == ("", None, 200, 1)
+    assert "a real run would add a field" in repr(tried)
     learned = things.learn("kind")
+    with pytest.warns(UserWarning, match="'learned' was learned from labels"):
+        assert "far too high" in repr(things.evaluate("kind", queries=8))
+    assert not things.evaluate("kind", queries=8, fields="default").warnings
+    assert not things.evaluate("kind", queries=8, held_back=True).warnings
     before, after = (learned.new_classes[method].mean_average_precision for method in ("none", learned.method))
     assert after > before + 0.2 and f"{after:.3f}" in repr(learned)
     model = things.info().fields[things.info().default_field]
@@ -31,7 +36,8 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: 
 
     own = things.get("3", embeddings=True).embeddings["default"]
     assert {hit["kind"] for hit in things.search(embedding=own)} == {3}
-    things.to_parquet(tmp_path / "all.parquet")
+    with pytest.warns(UserWarning, match="the file lacks .*: learned"):
+        things.to_parquet(tmp_path / "all.parquet")
     again = things.ingest(tmp_path / "all.parquet")
     assert (again.processed, again.failed) == (200, [])
 
@@ -41,6 +47,21 @@ def test_what_differs_within_classes_is_learned_away(db: omma.Client, tmp_path: 
     assert len({hit["kind"] for hit in things.search(image_id="3", k=3, diversity=1)}) > 1
     with pytest.raises(errors.InvalidArgumentError, match="learning needs 40"):
         things.learn({"1": "a", "2": "a"})
+
+
+def test_an_evaluation_has_the_figures_that_one_gets_by_hand(db: omma.Client) -> None:
+    things = db.collection("evaluated", create=True, dimension=2)
+    # Points on a circle, by their angles. The last cat is among the dogs.
+    kinds = {0: "cat", 5: None, 10: "cat", 50: "dog", 60: "dog", 75: "cat"}
+    things.ingest((f"{a:02}", [np.cos(np.radians(a)), np.sin(np.radians(a))], {"kind": kind}) for a, kind in kinds.items())
+    found = things.evaluate("kind", k=2)
+    average = (2 * (1 + 2 / 4) / 2 + 2 + (1 / 3 + 2 / 4) / 2) / 5
+    assert (found.precision, found.recall, found.mean_average_precision) == pytest.approx((0.4, 0.6, average))
+    assert found.confusion_matrix().to_numpy().tolist() == [[2, 1], [0, 2]]
+    assert [*found.by_class()["queries"].items()] == [("cat", 3), ("dog", 2)]
+    assert things.evaluate("kind", filter="id != '75'").mean_average_precision == 1
+    with pytest.warns(UserWarning, match="1 labels were left out|1 images are the only ones"):
+        assert len(things.evaluate({"00": 1, "10": 1, "50": 2, "gone": 2}).warnings) == 2
 
 
 def test_a_waiting_reader_gets_a_new_image(db: omma.Client, photos: omma.Collection) -> None:

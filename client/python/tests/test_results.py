@@ -1,5 +1,6 @@
 """Tests that results and errors keep all that they have, as tables, copies and pickles."""
 
+import base64
 import copy
 import pickle
 from collections.abc import Callable
@@ -15,13 +16,36 @@ from tests.drawing import draw
 
 
 def test_tables_keep_all_attributes(photos: omma.Collection) -> None:
-    photos.put("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "colour": "red"})
+    photos.put("a", draw(1), {"id": 7, "score": 3, "attribute_score": 4, "colour": "red", "width": 2**60 + 1})
+    stored = photos.get("a")
+    rest = stored.file_attributes | stored.fields | {"file_width": 128}
+    rest |= {"width": 2**60 + 1, "attribute_score": 4, "colour": "red"}
     (row,) = photos.search(draw(1)).to_pandas().to_dict("records")
     assert row.pop("score") > 0.99 and row.pop("relevance") > 0.9
-    assert row == {"id": "a", "attribute_id": 7, "attribute_score_": 3, "attribute_score": 4, "colour": "red"}
+    assert row == {"id": "a", "attribute_id": 7, "attribute_score_": 3, **rest}
     (row,) = photos.page().to_pandas().to_dict("records")
-    assert row == {"id": "a", "attribute_id": 7, "score": 3, "attribute_score": 4, "colour": "red"}
+    assert row == {"id": "a", "attribute_id": 7, "score": 3, **rest}
+    photos.put("b", draw(1))
+    photos.add_field("sharpness")
+    table, b = photos.to_pandas(embeddings=True, thumbnail=True), photos.get("b", embeddings=True, thumbnail=True)
+    assert (table["thumbnail"][1], table["sharpness"][1], int(table["width"][0])) == (b.thumbnail, b["sharpness"], 2**60 + 1)
+    assert [*table["embedding"][1]] == [*(b.embedding or ())]
+    assert photos.facet("colour").to_pandas().to_dict("list") == {"value": ["red"], "count": [1]}
+    photos.duplicates.find()
+    copies = photos.duplicates.to_pandas()
+    assert copies[["group", "id", "kind", "keep", "height"]].iloc[1].tolist() == ["a", "b", "identical", False, 96]
+    assert copies.equals(next(photos.duplicates.groups()).to_pandas())
     assert list(photos.search(draw(1), filter="colour = 'blue'").to_pandas().columns) == ["id", "score"]
+
+
+def test_records_show_their_pictures_wherever_they_end_up(db: omma.Client, photos: omma.Collection) -> None:
+    others = db.collection("displayed", create=True)
+    photos.put("a", draw(1))
+    others.put("a", draw(2))
+    own, other = (base64.b64encode(one.thumbnail("a")).decode() for one in (photos, others))
+    assert own in photos.get("a")._repr_html_() and own in photos.search(draw(1))[0]._repr_html_()
+    both = omma.Images([*photos.list(), *others.get_many(["a"])])._repr_html_()
+    assert own in both and other in both
 
 
 def through_pickle(value: Any) -> Any:

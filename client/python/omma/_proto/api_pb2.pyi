@@ -125,6 +125,7 @@ class JobKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     JOB_KIND_DELETE_MATCHING: _ClassVar[JobKind]
     JOB_KIND_BACKFILL: _ClassVar[JobKind]
     JOB_KIND_FIND_DUPLICATES: _ClassVar[JobKind]
+    JOB_KIND_UPDATE_MATCHING: _ClassVar[JobKind]
 
 class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -231,6 +232,7 @@ JOB_KIND_UNSPECIFIED: JobKind
 JOB_KIND_DELETE_MATCHING: JobKind
 JOB_KIND_BACKFILL: JobKind
 JOB_KIND_FIND_DUPLICATES: JobKind
+JOB_KIND_UPDATE_MATCHING: JobKind
 JOB_STATE_UNSPECIFIED: JobState
 JOB_STATE_RUNNING: JobState
 JOB_STATE_PAUSED: JobState
@@ -253,16 +255,6 @@ KEEP_REASON_FIRST_ID: KeepReason
 DECISION_UNSPECIFIED: Decision
 DECISION_KEPT: Decision
 DECISION_HIDDEN: Decision
-
-class Status(_message.Message):
-    __slots__ = ("code", "message", "details")
-    CODE_FIELD_NUMBER: _ClassVar[int]
-    MESSAGE_FIELD_NUMBER: _ClassVar[int]
-    DETAILS_FIELD_NUMBER: _ClassVar[int]
-    code: int
-    message: str
-    details: _containers.RepeatedCompositeFieldContainer[_any_pb2.Any]
-    def __init__(self, code: _Optional[int] = ..., message: _Optional[str] = ..., details: _Optional[_Iterable[_Union[_any_pb2.Any, _Mapping]]] = ...) -> None: ...
 
 class Embedding(_message.Message):
     __slots__ = ("values",)
@@ -364,6 +356,16 @@ class SessionToken(_message.Message):
     value: bytes
     def __init__(self, value: _Optional[bytes] = ...) -> None: ...
 
+class Status(_message.Message):
+    __slots__ = ("code", "message", "details")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    DETAILS_FIELD_NUMBER: _ClassVar[int]
+    code: int
+    message: str
+    details: _containers.RepeatedCompositeFieldContainer[_any_pb2.Any]
+    def __init__(self, code: _Optional[int] = ..., message: _Optional[str] = ..., details: _Optional[_Iterable[_Union[_any_pb2.Any, _Mapping]]] = ...) -> None: ...
+
 class Coverage(_message.Message):
     __slots__ = ("groups_asked", "groups_answered", "failures")
     GROUPS_ASKED_FIELD_NUMBER: _ClassVar[int]
@@ -385,7 +387,21 @@ class GroupFailure(_message.Message):
     def __init__(self, group_id: _Optional[int] = ..., code: _Optional[int] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Filter(_message.Message):
-    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within")
+    __slots__ = ("equals", "range", "exists", "all_of", "any_of", "text", "within", "ids", "parameters", "list_parameters")
+    class ParametersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    class ListParametersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: ValueList
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[ValueList, _Mapping]] = ...) -> None: ...
     EQUALS_FIELD_NUMBER: _ClassVar[int]
     IN_FIELD_NUMBER: _ClassVar[int]
     RANGE_FIELD_NUMBER: _ClassVar[int]
@@ -395,6 +411,9 @@ class Filter(_message.Message):
     NOT_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     WITHIN_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    PARAMETERS_FIELD_NUMBER: _ClassVar[int]
+    LIST_PARAMETERS_FIELD_NUMBER: _ClassVar[int]
     equals: EqualsCondition
     range: RangeCondition
     exists: ExistsCondition
@@ -402,7 +421,22 @@ class Filter(_message.Message):
     any_of: FilterList
     text: str
     within: WithinCondition
-    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., **kwargs) -> None: ...
+    ids: IdCondition
+    parameters: _containers.MessageMap[str, AttributeValue]
+    list_parameters: _containers.MessageMap[str, ValueList]
+    def __init__(self, equals: _Optional[_Union[EqualsCondition, _Mapping]] = ..., range: _Optional[_Union[RangeCondition, _Mapping]] = ..., exists: _Optional[_Union[ExistsCondition, _Mapping]] = ..., all_of: _Optional[_Union[FilterList, _Mapping]] = ..., any_of: _Optional[_Union[FilterList, _Mapping]] = ..., text: _Optional[str] = ..., within: _Optional[_Union[WithinCondition, _Mapping]] = ..., ids: _Optional[_Union[IdCondition, _Mapping]] = ..., parameters: _Optional[_Mapping[str, AttributeValue]] = ..., list_parameters: _Optional[_Mapping[str, ValueList]] = ..., **kwargs) -> None: ...
+
+class ValueList(_message.Message):
+    __slots__ = ("values",)
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    values: _containers.RepeatedCompositeFieldContainer[AttributeValue]
+    def __init__(self, values: _Optional[_Iterable[_Union[AttributeValue, _Mapping]]] = ...) -> None: ...
+
+class IdCondition(_message.Message):
+    __slots__ = ("ids",)
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FilterList(_message.Message):
     __slots__ = ("filters",)
@@ -877,7 +911,7 @@ class DeleteAliasResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class NewImage(_message.Message):
-    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "carry_over")
+    __slots__ = ("id", "picture", "embedding", "attributes", "reencode", "if_match", "if_absent", "embeddings", "update_mask", "file_attributes", "find_duplicates", "boxes", "carry_over", "drop_picture")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -912,6 +946,7 @@ class NewImage(_message.Message):
     FIND_DUPLICATES_FIELD_NUMBER: _ClassVar[int]
     BOXES_FIELD_NUMBER: _ClassVar[int]
     CARRY_OVER_FIELD_NUMBER: _ClassVar[int]
+    DROP_PICTURE_FIELD_NUMBER: _ClassVar[int]
     id: str
     picture: bytes
     embedding: Embedding
@@ -925,19 +960,22 @@ class NewImage(_message.Message):
     find_duplicates: bool
     boxes: _containers.RepeatedCompositeFieldContainer[BoundingBox]
     carry_over: bytes
-    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., carry_over: _Optional[bytes] = ...) -> None: ...
+    drop_picture: bool
+    def __init__(self, id: _Optional[str] = ..., picture: _Optional[bytes] = ..., embedding: _Optional[_Union[Embedding, _Mapping]] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., reencode: bool = ..., if_match: _Optional[str] = ..., if_absent: bool = ..., embeddings: _Optional[_Mapping[str, Embedding]] = ..., update_mask: _Optional[_Iterable[str]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., find_duplicates: bool = ..., boxes: _Optional[_Iterable[_Union[BoundingBox, _Mapping]]] = ..., carry_over: _Optional[bytes] = ..., drop_picture: bool = ...) -> None: ...
 
 class PutResult(_message.Message):
-    __slots__ = ("id", "effect", "error", "duplicates")
+    __slots__ = ("id", "effect", "error", "duplicates", "dropped_fields")
     ID_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     DUPLICATES_FIELD_NUMBER: _ClassVar[int]
+    DROPPED_FIELDS_FIELD_NUMBER: _ClassVar[int]
     id: str
     effect: PutEffect
     error: Status
     duplicates: _containers.RepeatedCompositeFieldContainer[Duplicate]
-    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ...) -> None: ...
+    dropped_fields: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, id: _Optional[str] = ..., effect: _Optional[_Union[PutEffect, str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ..., duplicates: _Optional[_Iterable[_Union[Duplicate, _Mapping]]] = ..., dropped_fields: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PutImagesRequest(_message.Message):
     __slots__ = ("collection", "images", "request_id")
@@ -983,6 +1021,95 @@ class IngestImagesResponse(_message.Message):
     collection_uid: int
     def __init__(self, sequence: _Optional[int] = ..., result: _Optional[_Union[PutResult, _Mapping]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ..., collection_uid: _Optional[int] = ...) -> None: ...
 
+class AttributeUpdate(_message.Message):
+    __slots__ = ("id", "set", "remove", "remove_others", "if_match", "condition", "file_attributes")
+    class SetEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    class FileAttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SET_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_OTHERS_FIELD_NUMBER: _ClassVar[int]
+    IF_MATCH_FIELD_NUMBER: _ClassVar[int]
+    CONDITION_FIELD_NUMBER: _ClassVar[int]
+    FILE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    set: _containers.MessageMap[str, AttributeValue]
+    remove: _containers.RepeatedScalarFieldContainer[str]
+    remove_others: bool
+    if_match: str
+    condition: Filter
+    file_attributes: _containers.MessageMap[str, AttributeValue]
+    def __init__(self, id: _Optional[str] = ..., set: _Optional[_Mapping[str, AttributeValue]] = ..., remove: _Optional[_Iterable[str]] = ..., remove_others: bool = ..., if_match: _Optional[str] = ..., condition: _Optional[_Union[Filter, _Mapping]] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ...) -> None: ...
+
+class UpdateAttributesRequest(_message.Message):
+    __slots__ = ("collection", "updates", "request_id", "collection_uid")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    UPDATES_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    updates: _containers.RepeatedCompositeFieldContainer[AttributeUpdate]
+    request_id: str
+    collection_uid: int
+    def __init__(self, collection: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[AttributeUpdate, _Mapping]]] = ..., request_id: _Optional[str] = ..., collection_uid: _Optional[int] = ...) -> None: ...
+
+class UpdateAttributesResponse(_message.Message):
+    __slots__ = ("results", "session_token")
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[PutResult]
+    session_token: SessionToken
+    def __init__(self, results: _Optional[_Iterable[_Union[PutResult, _Mapping]]] = ..., session_token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
+
+class UpdateMatchingImagesRequest(_message.Message):
+    __slots__ = ("collection", "filter", "set", "remove", "all_images", "allow_unknown_attributes", "collection_uid", "request_id")
+    class SetEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    SET_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_FIELD_NUMBER: _ClassVar[int]
+    ALL_IMAGES_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    filter: Filter
+    set: _containers.MessageMap[str, AttributeValue]
+    remove: _containers.RepeatedScalarFieldContainer[str]
+    all_images: bool
+    allow_unknown_attributes: bool
+    collection_uid: int
+    request_id: str
+    def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., set: _Optional[_Mapping[str, AttributeValue]] = ..., remove: _Optional[_Iterable[str]] = ..., all_images: bool = ..., allow_unknown_attributes: bool = ..., collection_uid: _Optional[int] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class UpdateMatchingImagesResponse(_message.Message):
+    __slots__ = ("job", "collection_uid", "unknown_attributes")
+    JOB_FIELD_NUMBER: _ClassVar[int]
+    COLLECTION_UID_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    job: Job
+    collection_uid: int
+    unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., collection_uid: _Optional[int] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class GetImageRequest(_message.Message):
     __slots__ = ("collection", "id", "include_embeddings", "consistency", "session_tokens", "include_thumbnail")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
@@ -1024,10 +1151,12 @@ class BatchGetImagesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., include_embeddings: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_thumbnail: bool = ..., include_carry_over: bool = ...) -> None: ...
 
 class BatchGetImagesResponse(_message.Message):
-    __slots__ = ("images",)
+    __slots__ = ("images", "remaining_ids")
     IMAGES_FIELD_NUMBER: _ClassVar[int]
+    REMAINING_IDS_FIELD_NUMBER: _ClassVar[int]
     images: _containers.RepeatedCompositeFieldContainer[Image]
-    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ...) -> None: ...
+    remaining_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., remaining_ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeleteImagesRequest(_message.Message):
     __slots__ = ("collection", "ids", "request_id", "collection_uid", "if_match")
@@ -1095,14 +1224,16 @@ class ImageOrder(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., descending: bool = ..., by_create_time: bool = ...) -> None: ...
 
 class ListImagesResponse(_message.Message):
-    __slots__ = ("images", "next_page_token", "unknown_attributes")
+    __slots__ = ("images", "next_page_token", "unknown_attributes", "mistyped_attributes")
     IMAGES_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     images: _containers.RepeatedCompositeFieldContainer[Image]
     next_page_token: str
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, images: _Optional[_Iterable[_Union[Image, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class CountImagesRequest(_message.Message):
     __slots__ = ("collection", "filter", "attributes", "max_values", "consistency", "session_tokens")
@@ -1121,14 +1252,16 @@ class CountImagesRequest(_message.Message):
     def __init__(self, collection: _Optional[str] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., attributes: _Optional[_Iterable[str]] = ..., max_values: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ...) -> None: ...
 
 class CountImagesResponse(_message.Message):
-    __slots__ = ("image_count", "attributes", "unknown_attributes")
+    __slots__ = ("image_count", "attributes", "unknown_attributes", "mistyped_attributes")
     IMAGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     image_count: int
     attributes: _containers.RepeatedCompositeFieldContainer[AttributeCounts]
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, image_count: _Optional[int] = ..., attributes: _Optional[_Iterable[_Union[AttributeCounts, _Mapping]]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AttributeCounts(_message.Message):
     __slots__ = ("attribute", "values", "truncated")
@@ -1243,23 +1376,29 @@ class GroupBy(_message.Message):
     def __init__(self, attribute: _Optional[str] = ..., max_hits: _Optional[int] = ...) -> None: ...
 
 class SearchRequest(_message.Message):
-    __slots__ = ("collection", "query", "consistency", "session_tokens", "allow_partial", "include_attributes")
+    __slots__ = ("collection", "query", "consistency", "session_tokens", "allow_partial", "include_attributes", "attribute_names", "include_thumbnail", "page_token")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     ALLOW_PARTIAL_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_NAMES_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     collection: str
     query: Query
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     allow_partial: bool
     include_attributes: bool
-    def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ...) -> None: ...
+    attribute_names: _containers.RepeatedScalarFieldContainer[str]
+    include_thumbnail: bool
+    page_token: str
+    def __init__(self, collection: _Optional[str] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts")
+    __slots__ = ("hits", "coverage", "timings", "unknown_words", "unknown_attributes", "fields", "missing_counts", "next_page_token", "truncated", "mistyped_attributes")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1274,6 +1413,9 @@ class SearchResponse(_message.Message):
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     coverage: Coverage
     timings: SearchTimings
@@ -1281,10 +1423,13 @@ class SearchResponse(_message.Message):
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
     fields: _containers.RepeatedScalarFieldContainer[str]
     missing_counts: _containers.ScalarMap[str, int]
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ...) -> None: ...
+    next_page_token: str
+    truncated: bool
+    mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., coverage: _Optional[_Union[Coverage, _Mapping]] = ..., timings: _Optional[_Union[SearchTimings, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., fields: _Optional[_Iterable[str]] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores")
+    __slots__ = ("id", "score", "attributes", "relevance", "file_attributes", "fields", "box", "verified", "seed_id", "scores", "thumbnail")
     class AttributesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1323,6 +1468,7 @@ class Hit(_message.Message):
     VERIFIED_FIELD_NUMBER: _ClassVar[int]
     SEED_ID_FIELD_NUMBER: _ClassVar[int]
     SCORES_FIELD_NUMBER: _ClassVar[int]
+    THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     id: str
     score: float
     attributes: _containers.MessageMap[str, AttributeValue]
@@ -1333,7 +1479,8 @@ class Hit(_message.Message):
     verified: bool
     seed_id: str
     scores: _containers.ScalarMap[str, float]
-    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ...) -> None: ...
+    thumbnail: bytes
+    def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., relevance: _Optional[float] = ..., file_attributes: _Optional[_Mapping[str, AttributeValue]] = ..., fields: _Optional[_Mapping[str, AttributeValue]] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., verified: bool = ..., seed_id: _Optional[str] = ..., scores: _Optional[_Mapping[str, float]] = ..., thumbnail: _Optional[bytes] = ...) -> None: ...
 
 class SearchTimings(_message.Message):
     __slots__ = ("total", "encode", "decode", "encode_queue", "inference", "fan_out", "merge", "rerank")
@@ -1356,20 +1503,24 @@ class SearchTimings(_message.Message):
     def __init__(self, total: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., decode: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encode_queue: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., inference: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., fan_out: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., merge: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., rerank: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class BatchSearchRequest(_message.Message):
-    __slots__ = ("collection", "queries", "consistency", "session_tokens", "allow_partial", "include_attributes")
+    __slots__ = ("collection", "queries", "consistency", "session_tokens", "allow_partial", "include_attributes", "attribute_names", "include_thumbnail")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     QUERIES_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     ALLOW_PARTIAL_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_NAMES_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
     collection: str
     queries: _containers.RepeatedCompositeFieldContainer[Query]
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     allow_partial: bool
     include_attributes: bool
-    def __init__(self, collection: _Optional[str] = ..., queries: _Optional[_Iterable[_Union[Query, _Mapping]]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ...) -> None: ...
+    attribute_names: _containers.RepeatedScalarFieldContainer[str]
+    include_thumbnail: bool
+    def __init__(self, collection: _Optional[str] = ..., queries: _Optional[_Iterable[_Union[Query, _Mapping]]] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., allow_partial: bool = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ...) -> None: ...
 
 class BatchSearchResponse(_message.Message):
     __slots__ = ("results",)
@@ -1386,7 +1537,7 @@ class BatchSearchResult(_message.Message):
     def __init__(self, response: _Optional[_Union[SearchResponse, _Mapping]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
 
 class RecommendRequest(_message.Message):
-    __slots__ = ("collection", "likes", "dislikes", "k", "filter", "field", "diversity", "collapse_duplicates", "consistency", "session_tokens", "include_attributes")
+    __slots__ = ("collection", "likes", "dislikes", "k", "filter", "field", "diversity", "collapse_duplicates", "consistency", "session_tokens", "include_attributes", "attribute_names", "include_thumbnail", "page_token")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     LIKES_FIELD_NUMBER: _ClassVar[int]
     DISLIKES_FIELD_NUMBER: _ClassVar[int]
@@ -1398,6 +1549,9 @@ class RecommendRequest(_message.Message):
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     SESSION_TOKENS_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTE_NAMES_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_THUMBNAIL_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     collection: str
     likes: _containers.RepeatedScalarFieldContainer[str]
     dislikes: _containers.RepeatedScalarFieldContainer[str]
@@ -1409,10 +1563,13 @@ class RecommendRequest(_message.Message):
     consistency: Consistency
     session_tokens: _containers.RepeatedCompositeFieldContainer[SessionToken]
     include_attributes: bool
-    def __init__(self, collection: _Optional[str] = ..., likes: _Optional[_Iterable[str]] = ..., dislikes: _Optional[_Iterable[str]] = ..., k: _Optional[int] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., field: _Optional[str] = ..., diversity: _Optional[float] = ..., collapse_duplicates: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_attributes: bool = ...) -> None: ...
+    attribute_names: _containers.RepeatedScalarFieldContainer[str]
+    include_thumbnail: bool
+    page_token: str
+    def __init__(self, collection: _Optional[str] = ..., likes: _Optional[_Iterable[str]] = ..., dislikes: _Optional[_Iterable[str]] = ..., k: _Optional[int] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., field: _Optional[str] = ..., diversity: _Optional[float] = ..., collapse_duplicates: bool = ..., consistency: _Optional[_Union[Consistency, str]] = ..., session_tokens: _Optional[_Iterable[_Union[SessionToken, _Mapping]]] = ..., include_attributes: bool = ..., attribute_names: _Optional[_Iterable[str]] = ..., include_thumbnail: bool = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class RecommendResponse(_message.Message):
-    __slots__ = ("hits", "unknown_ids", "field", "missing_counts", "unknown_attributes")
+    __slots__ = ("hits", "unknown_ids", "field", "missing_counts", "unknown_attributes", "next_page_token", "truncated", "mistyped_attributes")
     class MissingCountsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1425,12 +1582,54 @@ class RecommendResponse(_message.Message):
     FIELD_FIELD_NUMBER: _ClassVar[int]
     MISSING_COUNTS_FIELD_NUMBER: _ClassVar[int]
     UNKNOWN_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATED_FIELD_NUMBER: _ClassVar[int]
+    MISTYPED_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     unknown_ids: _containers.RepeatedScalarFieldContainer[str]
     field: str
     missing_counts: _containers.ScalarMap[str, int]
     unknown_attributes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., field: _Optional[str] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+    next_page_token: str
+    truncated: bool
+    mistyped_attributes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., unknown_ids: _Optional[_Iterable[str]] = ..., field: _Optional[str] = ..., missing_counts: _Optional[_Mapping[str, int]] = ..., unknown_attributes: _Optional[_Iterable[str]] = ..., next_page_token: _Optional[str] = ..., truncated: bool = ..., mistyped_attributes: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class EmbedRequest(_message.Message):
+    __slots__ = ("collection", "inputs", "field")
+    COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    collection: str
+    inputs: _containers.RepeatedCompositeFieldContainer[EmbedInput]
+    field: str
+    def __init__(self, collection: _Optional[str] = ..., inputs: _Optional[_Iterable[_Union[EmbedInput, _Mapping]]] = ..., field: _Optional[str] = ...) -> None: ...
+
+class EmbedInput(_message.Message):
+    __slots__ = ("picture", "text")
+    PICTURE_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    picture: bytes
+    text: str
+    def __init__(self, picture: _Optional[bytes] = ..., text: _Optional[str] = ...) -> None: ...
+
+class EmbedResponse(_message.Message):
+    __slots__ = ("results", "field")
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    FIELD_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedCompositeFieldContainer[EmbedResult]
+    field: str
+    def __init__(self, results: _Optional[_Iterable[_Union[EmbedResult, _Mapping]]] = ..., field: _Optional[str] = ...) -> None: ...
+
+class EmbedResult(_message.Message):
+    __slots__ = ("embedding", "unknown_words", "error")
+    EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_WORDS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    embedding: Embedding
+    unknown_words: _containers.RepeatedScalarFieldContainer[str]
+    error: Status
+    def __init__(self, embedding: _Optional[_Union[Embedding, _Mapping]] = ..., unknown_words: _Optional[_Iterable[str]] = ..., error: _Optional[_Union[Status, _Mapping]] = ...) -> None: ...
 
 class DrainNodeRequest(_message.Message):
     __slots__ = ("node", "request_id")
@@ -2078,18 +2277,31 @@ class Subscription(_message.Message):
     def __init__(self, name: _Optional[str] = ..., text: _Optional[str] = ..., image_id: _Optional[str] = ..., field: _Optional[str] = ..., min_score: _Optional[float] = ..., filter: _Optional[_Union[Filter, _Mapping]] = ..., retention: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., create_time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("image_id", "score", "box", "time", "cursor")
+    __slots__ = ("image_id", "score", "box", "time", "cursor", "relevance", "attributes", "image_deleted")
+    class AttributesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: AttributeValue
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[AttributeValue, _Mapping]] = ...) -> None: ...
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     SCORE_FIELD_NUMBER: _ClassVar[int]
     BOX_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
+    RELEVANCE_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_DELETED_FIELD_NUMBER: _ClassVar[int]
     image_id: str
     score: float
     box: BoundingBox
     time: _timestamp_pb2.Timestamp
     cursor: str
-    def __init__(self, image_id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ...) -> None: ...
+    relevance: float
+    attributes: _containers.MessageMap[str, AttributeValue]
+    image_deleted: bool
+    def __init__(self, image_id: _Optional[str] = ..., score: _Optional[float] = ..., box: _Optional[_Union[BoundingBox, _Mapping]] = ..., time: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., cursor: _Optional[str] = ..., relevance: _Optional[float] = ..., attributes: _Optional[_Mapping[str, AttributeValue]] = ..., image_deleted: bool = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
     __slots__ = ("collection", "subscription", "picture", "text", "image_id", "embedding", "box", "field", "filter", "min_score", "min_relevance", "retention", "request_id")
@@ -2128,16 +2340,20 @@ class CreateSubscriptionResponse(_message.Message):
     def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ...) -> None: ...
 
 class ListSubscriptionsRequest(_message.Message):
-    __slots__ = ("collection",)
+    __slots__ = ("collection", "page_token")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     collection: str
-    def __init__(self, collection: _Optional[str] = ...) -> None: ...
+    page_token: str
+    def __init__(self, collection: _Optional[str] = ..., page_token: _Optional[str] = ...) -> None: ...
 
 class ListSubscriptionsResponse(_message.Message):
-    __slots__ = ("subscriptions",)
+    __slots__ = ("subscriptions", "next_page_token")
     SUBSCRIPTIONS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     subscriptions: _containers.RepeatedCompositeFieldContainer[Subscription]
-    def __init__(self, subscriptions: _Optional[_Iterable[_Union[Subscription, _Mapping]]] = ...) -> None: ...
+    next_page_token: str
+    def __init__(self, subscriptions: _Optional[_Iterable[_Union[Subscription, _Mapping]]] = ..., next_page_token: _Optional[str] = ...) -> None: ...
 
 class DeleteSubscriptionRequest(_message.Message):
     __slots__ = ("collection", "subscription", "request_id")
@@ -2154,20 +2370,22 @@ class DeleteSubscriptionResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class ListEventsRequest(_message.Message):
-    __slots__ = ("collection", "subscription", "cursor", "only_new", "page_size", "wait")
+    __slots__ = ("collection", "subscription", "cursor", "only_new", "page_size", "wait", "include_attributes")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
     PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
     WAIT_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     collection: str
     subscription: str
     cursor: str
     only_new: bool
     page_size: int
     wait: _duration_pb2.Duration
-    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ..., page_size: _Optional[int] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    include_attributes: bool
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ..., page_size: _Optional[int] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., include_attributes: bool = ...) -> None: ...
 
 class ListEventsResponse(_message.Message):
     __slots__ = ("events", "cursor", "missed")
@@ -2180,16 +2398,18 @@ class ListEventsResponse(_message.Message):
     def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., cursor: _Optional[str] = ..., missed: bool = ...) -> None: ...
 
 class FollowEventsRequest(_message.Message):
-    __slots__ = ("collection", "subscription", "cursor", "only_new")
+    __slots__ = ("collection", "subscription", "cursor", "only_new", "include_attributes")
     COLLECTION_FIELD_NUMBER: _ClassVar[int]
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     ONLY_NEW_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
     collection: str
     subscription: str
     cursor: str
     only_new: bool
-    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ...) -> None: ...
+    include_attributes: bool
+    def __init__(self, collection: _Optional[str] = ..., subscription: _Optional[str] = ..., cursor: _Optional[str] = ..., only_new: bool = ..., include_attributes: bool = ...) -> None: ...
 
 class FollowEventsResponse(_message.Message):
     __slots__ = ("events", "cursor", "missed")

@@ -1,15 +1,44 @@
 # Generated from omma/aio/_batches.py by `generate`. Do not edit.
-"""Sends the queries of `search_many`."""
+"""Makes the reads that may take several calls: an answer has at most 4 MiB, and a part of a batch may fail alone."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Iterable
+from typing import Any, TypeVar
 
 from omma import _queries
 from omma._proto import api_pb2 as pb
-from omma._settings import RetryState
+from omma._settings import RetryState, retry_delay
 from omma._sync._connection import Connection
 from omma.errors import OmmaError, from_status
+
+_Hits = TypeVar("_Hits", pb.SearchResponse, pb.RecommendResponse)
+
+
+def whole_page(connection: Connection, request: pb.SearchRequest | pb.RecommendRequest, kind: type[_Hits]) -> _Hits:
+    """Returns all `k` hits, even if they do not fit into one answer. Changes the request."""
+    method, query = ("Search", request.query) if isinstance(request, pb.SearchRequest) else ("Recommend", request)
+    whole = part = connection.call(f"SearchService/{method}", request, kind)
+    while part.truncated and 0 < len(part.hits) < query.k:
+        query.k, request.page_token = query.k - len(part.hits), part.next_page_token
+        part = connection.call(f"SearchService/{method}", request, kind)
+        whole.hits.extend(part.hits)
+        whole.next_page_token = part.next_page_token
+        if isinstance(part, pb.SearchResponse) and part.coverage.groups_answered < part.coverage.groups_asked:
+            whole.coverage.CopyFrom(part.coverage)
+    return whole
+
+
+def all_images(
+    connection: Connection, request: pb.BatchGetImagesRequest, retries: int | None = None
+) -> list[pb.Image]:
+    """Returns the images that exist, even if they do not fit into one answer. Changes the request."""
+    images: list[pb.Image] = []
+    while request.ids:
+        part = connection.call("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse, retries=retries)
+        images += part.images
+        request.ids[:] = part.remaining_ids
+    return images
 
 
 def answers(
@@ -19,29 +48,40 @@ def answers(
     batches, count = _queries.batches(queries), 0
     # Reading and encoding pictures would hold up other tasks.
     while batch := next(batches, None):
-        for query, result in zip(batch, _answer(connection, request, batch), strict=True):
+        for query, result in zip(batch, settle(connection, request, batch), strict=True):
             error = from_status(result.error)
-            if error:
+            if error and error.reason == "MESSAGE_TOO_LARGE":
+                options = {field.name: value for field, value in request.ListFields() if field.name != "queries"}
+                alone = pb.SearchRequest(query=query, **options)
+                result.response.CopyFrom(whole_page(connection, alone, pb.SearchResponse))
+            elif error:
                 error.add_note(f"Query {count} failed.")
                 raise error
             yield query, result.response
             count += 1
 
 
-def _answer(
-    connection: Connection, request: pb.BatchSearchRequest, batch: list[pb.Query]
-) -> list[pb.BatchSearchResult]:
-    """Answers a batch. Those of many pictures that the server had no time for are sent again."""
-    results, left = [pb.BatchSearchResult() for _ in batch], [*range(len(batch))]
-    retry_state = RetryState(connection.settings, connection.settings.retries)
+def settle(connection: Connection, request: pb.BatchSearchRequest | pb.EmbedRequest, batch: list[Any]) -> list[Any]:
+    """Returns the results of a batch of queries or inputs. Those that the server had no time for are sent again. An
+    EmbedRequest gets the name of the field, so that all further calls use the same.
+    """
+    results: list[Any] = [None] * len(batch)
+    left, retry_state = [*range(len(batch))], RetryState(connection.settings, connection.settings.retries)
     while True:
-        del request.queries[:]
-        request.queries.extend(batch[place] for place in left)
-        response = connection.call("SearchService/BatchSearch", request, pb.BatchSearchResponse)
+        items = request.inputs if isinstance(request, pb.EmbedRequest) else request.queries
+        del items[:]
+        items.extend(batch[place] for place in left)
+        response: pb.EmbedResponse | pb.BatchSearchResponse
+        if isinstance(request, pb.EmbedRequest):
+            response = connection.call("SearchService/Embed", request, pb.EmbedResponse)
+            request.field = response.field
+        else:
+            response = connection.call("SearchService/BatchSearch", request, pb.BatchSearchResponse)
         for place, result in zip(left, response.results, strict=True):
             results[place] = result
-        failed = [place for place in left if results[place].error.code]
-        error = from_status(results[failed[0]].error) if failed else None
+        errors = {place: from_status(results[place].error) for place in left}
+        failed = [place for place, error in errors.items() if error and retry_delay(error) is not None]
+        error = errors[failed[0]] if failed else None
         if not error:
             return results
         if len(failed) < len(left):

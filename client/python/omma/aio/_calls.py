@@ -3,24 +3,32 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import AsyncIterator
+from typing import Any, TypeVar
+
+from google.protobuf.message import Message
 
 from omma import _filters
 from omma._filters import Filter
 from omma._proto import api_pb2 as pb
-from omma._settings import new_request_id
+from omma._settings import RetryState, new_request_id, retry_delay
 from omma._thumbnails import Thumbnails
 from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
-from omma.errors import PreconditionError, from_status, invalid_argument
+from omma.errors import OmmaError, PreconditionError, from_status, invalid_argument
 from omma.results import CollectionInfo, Job, PutResult
 
+MAX_PAGE_SIZE = 1000
 
-def warn_about_unknown(attributes: Iterable[str], stacklevel: int = 3) -> None:
-    """Explains an unexpected result: a misspelled attribute is a common reason."""
-    for name in sorted(attributes):
+_Written = TypeVar("_Written", pb.PutImagesResponse, pb.UpdateAttributesResponse)
+
+
+def warn_about_filter(*answers: Any, stacklevel: int = 3) -> None:
+    """Explains unexpected answers: a misspelled attribute is a common reason, and so is a number in quotes."""
+    for name in sorted({name for answer in answers for name in answer.unknown_attributes}):
         warnings.warn(f"no image has an attribute {name!r}", stacklevel=stacklevel)
+    for name in sorted({name for answer in answers for name in getattr(answer, "mistyped_attributes", ())}):
+        warnings.warn(f"the filter compares {name!r} with a value of another type: '8' is not 8", stacklevel=stacklevel)
 
 
 class CollectionCalls:
@@ -40,18 +48,47 @@ class CollectionCalls:
 
     async def _put_many(self, images: list[pb.NewImage]) -> list[PutResult]:
         request = pb.PutImagesRequest(collection=self.name, images=images, request_id=new_request_id())
-        response = await self._connection.call("ImageService/PutImages", request, pb.PutImagesResponse)
-        self._connection.session.record(response.session_token)
-        for result in response.results:
+        response = await self._write("ImageService/PutImages", request, pb.PutImagesResponse)
+        for image, result in zip(images, response.results, strict=True):
             if error := from_status(result.error):
                 if len(images) > 1:
                     error.add_note(f"The image {result.id!r} failed.")
                 raise error
+            if result.dropped_fields and not image.drop_picture:
+                warnings.warn(f"{result.id!r} has lost its values of {', '.join(result.dropped_fields)}", stacklevel=4)
         return [PutResult._from_proto(result) for result in response.results]
 
+    async def _write(self, method: str, request: Message, response_type: type[_Written]) -> _Written:
+        """Repeats a write while some of its images fail for a passing reason. By its request id, each takes effect once."""
+        settings = self._connection.settings
+        retry_state = RetryState(settings, settings.retries)
+        while True:
+            response = await self._connection.call(method, request, response_type)
+            self._connection.session.record(response.session_token)
+            errors = (from_status(result.error) for result in response.results)
+            if not (passing := next((error for error in errors if error and retry_delay(error) is not None), None)):
+                return response
+            try:
+                delay = retry_state.next_delay(passing)
+            except OmmaError:
+                return response
+            await self._connection.pause(delay)
+
+    async def _pages(self, filter: Filter | None, *, embeddings: bool = False) -> AsyncIterator[pb.ListImagesResponse]:
+        """Yields all images that satisfy the filter, in pages that are as large as they can be."""
+        request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(filter), **self._read_options())
+        request.page_size, request.include_embeddings = MAX_PAGE_SIZE, embeddings
+        while True:
+            page = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
+            warn_about_filter(page, stacklevel=4)
+            yield page
+            if not page.next_page_token:
+                return
+            request.page_token = page.next_page_token
+
     async def _check_exists(self, attribute: str) -> None:
-        exists = pb.Filter(exists=pb.ExistsCondition(attribute=attribute))
-        warn_about_unknown((await self._count(exists)).unknown_attributes, stacklevel=4)
+        exists = _filters.to_filter(_filters.exists(attribute))
+        warn_about_filter((await self._count(exists)), stacklevel=4)
 
     async def _count(self, filter: pb.Filter | None, **options: Any) -> pb.CountImagesResponse:
         request = pb.CountImagesRequest(collection=self.name, filter=filter, **options, **self._read_options())
@@ -60,21 +97,25 @@ class CollectionCalls:
     async def _delete_matching(self, filter: Filter) -> int:
         condition = _filters.to_filter(filter)
         counts = await self._count(condition)
-        warn_about_unknown(counts.unknown_attributes, stacklevel=4)
+        warn_about_filter(counts, stacklevel=4)
         matching = counts.image_count
         if matching and matching == (await self._count(None)).image_count:
             message = f"nothing was deleted: the filter matches all {matching:,} images; check the names of its attributes"
             raise invalid_argument(f"{message}, or delete the collection")
         request = pb.DeleteMatchingImagesRequest(collection=self.name, filter=condition, request_id=new_request_id())
         response = await self._connection.call("ImageService/DeleteMatchingImages", request, pb.DeleteMatchingImagesResponse)
-        self._connection.session.record(response.job.session_token)
-        job = Job._from_proto(response.job)
+        return (await self._finish(response.job, "deletion")).done
+
+    async def _finish(self, started: pb.Job, what: str) -> Job:
+        """Waits for a job that works by a filter. Raises PreconditionError if it is cancelled."""
+        self._connection.session.record(started.session_token)
+        job = Job._from_proto(started)
         if job.state != "done":
             job = await Jobs(self._connection).wait(job)
         if job.state != "done":
-            message = f"the deletion was cancelled after {job.done:,} images"
-            raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="delete again to go on")
-        return job.done
+            message = f"the {what} was cancelled after {job.done:,} images"
+            raise PreconditionError(message, code="FAILED_PRECONDITION", reason="JOB_ENDED", advice="call again to go on")
+        return job
 
     def _read_options(self) -> dict[str, Any]:
         """The consistency fields that all read requests have."""

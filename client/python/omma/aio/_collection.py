@@ -2,37 +2,38 @@
 
 from __future__ import annotations
 
-import builtins
-import os
 import warnings
 from asyncio import to_thread
 from collections.abc import AsyncIterator, Iterable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from omma import _filters, _queries
 from omma._filters import Filter
-from omma._pictures import Picture
-from omma._progress import ProgressLine
+from omma._pictures import Array, Picture, matrix_rows
 from omma._proto import api_pb2 as pb
 from omma._queries import Fields, Order, Query, Term
 from omma._settings import new_request_id
 from omma._values import check_ids, check_number, check_text
-from omma.aio._batches import answers
-from omma.aio._calls import warn_about_unknown
+from omma.aio._attributes import CollectionAttributes
+from omma.aio._batches import all_images, answers, whole_page
+from omma.aio._calls import MAX_PAGE_SIZE, warn_about_filter
 from omma.aio._duplicates import Duplicates
 from omma.aio._fields import CollectionFields
 from omma.aio._learning import CollectionLearning
+from omma.aio._matrices import CollectionMatrices
 from omma.aio._subscriptions import Subscriptions
 from omma.aio._writes import CollectionWrites
 from omma.errors import NotFoundError
-from omma.results import CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
+from omma.results import Answers, CollectionInfo, Facet, Hits, Image, Images, unknown_words_message
 
-# Images per call. Each may have 64 KiB of attributes, and all must fit into one message.
+if TYPE_CHECKING:
+    import pandas
+
+# Images per call.
 _PAGE_SIZE = 250
-_MAX_PAGE_SIZE = 1000
 
 
-class Collection(CollectionWrites, CollectionFields, CollectionLearning):
+class Collection(CollectionWrites, CollectionAttributes, CollectionFields, CollectionLearning, CollectionMatrices):
     """A named set of images. `Client.collection` returns one.
 
     A `Picture` can be a path, the bytes of a picture file, an open file, a Pillow image, or an array of shape (height,
@@ -41,12 +42,20 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
     `filter` is a filter on attributes, such as `price < 10 and colour = 'red'`, or a dict: `{"colour": "red"}`. See
     `Filter`.
 
-    `CollectionWrites` has the methods that store and delete images, `CollectionFields` those that add and drop models,
-    regions and other fields, and `CollectionLearning` has `learn` and `recommend`.
+    `CollectionWrites` has the methods that store and delete images, `CollectionAttributes` those that change attributes,
+    `CollectionFields` those that add and drop models, regions and other fields, `CollectionLearning` has `learn`, `evaluate`
+    and `recommend`, and `CollectionMatrices` gives embeddings.
     """
 
     def __repr__(self) -> str:
         return f"<collection {self.name} at {self._connection.settings.target}>"
+
+    def __len__(self) -> int:
+        raise TypeError("len() cannot wait for the server: use count()")
+
+    def __bool__(self) -> bool:
+        # Otherwise `if photos:` would count the images.
+        return True
 
     @property
     def duplicates(self) -> Duplicates:
@@ -111,6 +120,9 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         without_regions: bool = False,
         accuracy: float | None = None,
         allow_partial: bool = False,
+        attributes: bool | Iterable[str] = True,
+        thumbnail: bool = False,
+        after: str = "",
     ) -> Hits:
         """Returns the `k` most similar images that satisfy the filter, best first.
 
@@ -119,7 +131,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         - `picture`: a picture or an embedding;
         - `image_id`: the id of a stored image, which is not returned itself;
         - `text`: words, such as `a red bicycle`;
-        - `embedding`: an embedding;
+        - `embedding`: an embedding, also of the shape (1, n);
         - `more`, `less`: ids of stored images that the hits should be similar to, or not. `less` has half the weight;
         - `terms`: any of these with weights, such as `[{"image_id": "a.jpg"}, {"text": "snow", "weight": -0.5}]`.
 
@@ -142,6 +154,8 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         - `accuracy`: how thoroughly to search, 0.1 to 100 times as much as usual. 2 finds more of the most similar images,
           and takes up to twice the time.
         - `allow_partial`: accept an answer without some shard groups. `Hits.complete` tells whether all answered.
+        - `attributes`: the names of those that the hits bring, or False for none. `thumbnail`: they bring theirs.
+        - `after`: `Hits.next_page` of the previous page of the same query. Pages reach 10,000 hits deep.
 
         Raises NotFoundError if a stored image or the collection does not exist, and PreconditionError if the model does not
         support text, or is not calibrated for `min_relevance`.
@@ -158,11 +172,12 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         regions = {"box": box, "without_regions": without_regions}
         # Reading and encoding a picture would hold up other tasks.
         query = await to_thread(_queries.create_query, target | options | least | grouping | regions)
+        contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
         request = pb.SearchRequest(
-            collection=self.name, query=query, allow_partial=allow_partial, include_attributes=True, **self._read_options()
+            collection=self.name, query=query, allow_partial=allow_partial, page_token=after, **contents
         )
-        response = await self._connection.call("SearchService/Search", request, pb.SearchResponse)
-        warn_about_unknown(response.unknown_attributes)
+        response = await whole_page(self._connection, request, pb.SearchResponse)
+        warn_about_filter(response)
         if group_by and not any(group_by in hit.attributes for hit in response.hits):
             await self._check_exists(group_by)
         if response.unknown_words:
@@ -171,7 +186,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
 
     async def search_many(
         self,
-        queries: Iterable[Query | Mapping[str, Any]],
+        queries: Iterable[Query | Mapping[str, Any]] | Array,
         *,
         fields: Fields | None = None,
         k: int = 10,
@@ -180,23 +195,27 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         min_relevance: float | None = None,
         without_regions: bool = False,
         allow_partial: bool = False,
-    ) -> builtins.list[Hits]:
+        attributes: bool | Iterable[str] = True,
+        thumbnail: bool = False,
+    ) -> Answers:
         """Answers many queries, such as `[{"image_id": "a.jpg"}, {"text": "snow", "k": 3}]`, and returns the hits of each in
         the same order. This is faster than single searches. Raises the error of the first query that fails.
 
         A query can have all options of `search`. Those that are passed here apply to queries without their own.
+        `queries` may also be a matrix with an embedding in each row.
         """
         defaults = {"fields": fields, "k": k, "filter": filter, "min_score": min_score, "min_relevance": min_relevance}
         defaults["without_regions"] = without_regions
-        all_queries = (_queries.create_query(query, defaults) for query in queries)
-        options = {"allow_partial": allow_partial, "include_attributes": True, **self._read_options()}
-        request = pb.BatchSearchRequest(collection=self.name, **options)
-        results: builtins.list[Hits] = []
-        unknown: builtins.set[str] = set()
+        given: Any = queries if (matrix := matrix_rows(queries)) is None else ({"embedding": row} for row in matrix)
+        all_queries = (_queries.create_query(query, defaults) for query in given)
+        contents = _queries.hit_contents(attributes, thumbnail) | self._read_options()
+        request = pb.BatchSearchRequest(collection=self.name, allow_partial=allow_partial, **contents)
+        results, empty = Answers(), []
         async for _, response in answers(self._connection, request, all_queries):
             results.append(Hits._from_proto(response, self._thumbnails))
-            unknown.update(response.unknown_attributes)
-        warn_about_unknown(unknown)
+            if not response.hits:
+                empty.append(response)
+        warn_about_filter(*empty)
         if words := dict.fromkeys(word for hits in results for word in hits.unknown_words):
             warnings.warn(unknown_words_message(words), stacklevel=2)
         return results
@@ -206,11 +225,11 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         fields = {"include_embeddings": embeddings, "include_thumbnail": thumbnail, **self._read_options()}
         request = pb.GetImageRequest(collection=self.name, id=check_text("the id", id), **fields)
         response = await self._connection.call("ImageService/GetImage", request, pb.GetImageResponse)
-        return Image._from_proto(response.image)
+        return Image._from_proto(response.image)._fetching(self._thumbnails)
 
     async def get_many(self, ids: Iterable[str], *, embeddings: bool = False, thumbnail: bool = False) -> Images:
         """Returns the images that exist, in the order of `ids`. There is no limit on the number of ids."""
-        all_ids, images = check_ids(ids), Images(thumbnails=self._thumbnails)
+        all_ids, images = check_ids(ids), []
         for begin in range(0, len(all_ids), _PAGE_SIZE):
             request = pb.BatchGetImagesRequest(
                 collection=self.name,
@@ -219,9 +238,8 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
                 include_thumbnail=thumbnail,
                 **self._read_options(),
             )
-            response = await self._connection.call("ImageService/BatchGetImages", request, pb.BatchGetImagesResponse)
-            images.extend(Image._from_proto(image) for image in response.images)
-        return images
+            images += await all_images(self._connection, request)
+        return Images(map(Image._from_proto, images), self._thumbnails)
 
     async def thumbnail(self, id: str) -> bytes:
         """Returns the thumbnail of a picture: a JPEG whose shorter side has at most 512 pixels. Raises NotFoundError if it
@@ -242,6 +260,7 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         order: Order | None = None,
         embeddings: bool = False,
         thumbnail: bool = False,
+        page_size: int = _PAGE_SIZE,
     ) -> AsyncIterator[Image]:
         """Yields all images that satisfy the filter, and loads them page by page.
 
@@ -249,12 +268,13 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
         - `order_by`: an attribute with numbers or times; `-price` for descending order. Images without it are skipped.
           Default: by id.
         - `order`: `newest` or `oldest` first, by the time when images were first stored.
+        - `page_size`: the most images per call, 1 to 1000.
         """
         next_page = ""
         while True:
             images = await self.page(
                 filter,
-                size=_PAGE_SIZE,
+                size=page_size,
                 after=next_page,
                 prefix=prefix,
                 order_by=order_by,
@@ -289,63 +309,35 @@ class Collection(CollectionWrites, CollectionFields, CollectionLearning):
             filter=_filters.to_filter(filter),
             id_prefix=prefix,
             order=_queries.image_order(order_by, order),
-            page_size=check_number("size", size, _MAX_PAGE_SIZE),
+            page_size=check_number("size", size, MAX_PAGE_SIZE),
             page_token=after,
             include_embeddings=embeddings,
             include_thumbnail=thumbnail,
             **self._read_options(),
         )
         response = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
-        # `count` warns of misspelled attributes in the filter.
-        if not (response.images or after) and (filter or order_by) and await self.count(filter) and order_by and not prefix:
+        warn_about_filter(response)
+        if (
+            order_by
+            and not (response.images or after or prefix)
+            and (await self._count(_filters.to_filter(filter))).image_count
+        ):
             warnings.warn(f"no image has a number or time {request.order.attribute!r} to order by", stacklevel=2)
         images = Images((Image._from_proto(image) for image in response.images), self._thumbnails)
         images.next_page = response.next_page_token
         return images
 
-    async def to_parquet(
-        self, path: str | os.PathLike[str], filter: Filter | None = None, *, progress: bool | None = None
-    ) -> int:
-        """Writes the images that satisfy the filter to a file that `ingest` reads. Returns their number. Requires pyarrow.
-
-        The columns are `id`, `embedding` for the first field and `embeddings` (a struct) for others, and the attributes,
-        including those of the pictures' files. What an image lacks is null. An attribute that is named like one of the first
-        is in a column such as `attribute_id`, and one with several types in `price_float` and `price_integer`. This warns of
-        them, and `ingest` restores them. Thumbnails, regions, learned models, colours and duplicates are left out: `omma
-        backup` keeps everything.
-
-        Memory stays constant; the disk needs about twice the file's size meanwhile. The file appears, or replaces an older
-        one, only when it is complete.
-        """
-        from omma._export import export_to
-
-        request = pb.ListImagesRequest(collection=self.name, filter=_filters.to_filter(filter), **self._read_options())
-        request.page_size, request.include_embeddings = _MAX_PAGE_SIZE, True
-        info = await self._info()
-        learned = {field.name for field in info.fields.values() if field.source == "projection"}
-        line = ProgressLine(progress)
-        try:
-            with export_to(path) as export:
-                while True:
-                    page = await self._connection.call("ImageService/ListImages", request, pb.ListImagesResponse)
-                    await to_thread(export.add, page, info.embedding_field, learned)
-                    line.show(f"{export.count:,} images")
-                    if not page.next_page_token:
-                        break
-                    request.page_token = page.next_page_token
-                renamed = await to_thread(export.write)
-        finally:
-            line.clear()
-        warn_about_unknown(page.unknown_attributes)
-        if renamed:
-            message = f"attributes with several types or reserved names have other columns: {', '.join(renamed)}"
-            warnings.warn(message, stacklevel=2)
-        return export.count
+    async def to_pandas(
+        self, filter: Filter | None = None, *, embeddings: bool = False, thumbnail: bool = False
+    ) -> pandas.DataFrame:
+        """Returns a row for each image that satisfies the filter. `Gallery.to_pandas` lists the columns."""
+        images = Images([image async for image in self.list(filter, embeddings=embeddings, thumbnail=thumbnail)])
+        return await to_thread(images.to_pandas)
 
     async def count(self, filter: Filter | None = None) -> int:
         """Returns the number of images that satisfy the filter, or of all images."""
         counts = await self._count(_filters.to_filter(filter))
-        warn_about_unknown(counts.unknown_attributes)
+        warn_about_filter(counts)
         return counts.image_count
 
     async def facet(self, attribute: str, *, filter: Filter | None = None, limit: int = 100) -> Facet:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import warnings
 from asyncio import to_thread
 from collections.abc import AsyncIterator, Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from omma._pictures import Picture, to_content
 from omma._proto import api_pb2 as pb
-from omma._relations import counts_from_proto, kind_to_proto
+from omma._relations import counts_from_proto, groups_to_frame, kind_to_proto
 from omma._settings import new_request_id
 from omma._values import check_text, flatten_ids
 from omma.aio._calls import CollectionCalls
@@ -17,6 +17,9 @@ from omma.aio._connection import Connection
 from omma.aio._jobs import Jobs
 from omma.errors import invalid_argument
 from omma.results import Duplicate, DuplicateCount, DuplicateGroup, DuplicateKind, Job
+
+if TYPE_CHECKING:
+    import pandas
 
 _MAX_DECIDED_IDS = 1000
 # Groups, and images that are looked for, per call. 0 is the server's default.
@@ -59,6 +62,12 @@ class Duplicates:
             if not response.next_page_token:
                 return
             request.page_token = response.next_page_token
+
+    async def to_pandas(self, kind: DuplicateKind | None = None) -> pandas.DataFrame:
+        """Returns `groups` with a row for each image: the id of its `group`, and the fields of `DuplicateImage`, of its
+        `Relation` and of its file. Requires pandas.
+        """
+        return groups_to_frame([group async for group in self.groups(kind)])
 
     async def counts(self) -> dict[DuplicateKind, DuplicateCount]:
         """Counts the images of all groups by their kinds, without the representatives."""

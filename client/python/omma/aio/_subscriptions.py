@@ -23,8 +23,8 @@ _MAX_WAIT = 15
 
 
 class Subscriptions:
-    """The subscriptions of a collection, up to 1000: `Collection.subscriptions`. Each put that creates or replaces a
-    matching image makes exactly one event.
+    """The subscriptions of a collection, up to 1000: `Collection.subscriptions`. Each put or update that creates or
+    changes a matching image makes exactly one event.
     """
 
     def __init__(self, connection: Connection, collection: str) -> None:
@@ -46,7 +46,8 @@ class Subscriptions:
         retention: timedelta = timedelta(days=7),
     ) -> Subscription:
         """Watches for one of `picture` (or an embedding), `image_id` and `text` from now on. The options are those of
-        `search`. Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5.
+        `search`. Without `min_score` and `min_relevance`, images that are really alike match: a relevance of 0.5. A
+        `filter` alone watches for all images that satisfy it.
 
         - `name`: as that of a collection. Raises AlreadyExistsError if it is taken.
         - `retention`: how long events are kept, from a second to 90 days.
@@ -80,8 +81,15 @@ class Subscriptions:
     async def list(self) -> builtins.list[Subscription]:
         """Returns all of them, the oldest first."""
         request = pb.ListSubscriptionsRequest(collection=self._collection)
-        answer = await self._connection.call("SubscriptionService/ListSubscriptions", request, pb.ListSubscriptionsResponse)
-        return [Subscription._from_proto(one) for one in answer.subscriptions]
+        subscriptions: builtins.list[Subscription] = []
+        while True:
+            page = await self._connection.call(
+                "SubscriptionService/ListSubscriptions", request, pb.ListSubscriptionsResponse
+            )
+            subscriptions += map(Subscription._from_proto, page.subscriptions)
+            if not page.next_page_token:
+                return subscriptions
+            request.page_token = page.next_page_token
 
     async def delete(self, name: str) -> None:
         """Deletes a subscription and its events. Raises NotFoundError if it does not exist."""
@@ -90,18 +98,20 @@ class Subscriptions:
         await self._connection.call("SubscriptionService/DeleteSubscription", request, pb.DeleteSubscriptionResponse)
 
     async def events(
-        self, name: str, cursor: str = "", *, only_new: bool = False, wait: bool = True
+        self, name: str, cursor: str = "", *, only_new: bool = False, wait: bool = True, attributes: bool = False
     ) -> AsyncIterator[Event]:
         """Yields the events of a subscription, and then each new one as it comes.
 
         - `cursor`: `Event.cursor` of the last event that you have dealt with. Default: from the oldest one that is kept.
         - `only_new`: without a cursor, leave out the events from before the iteration begins.
         - `wait`: with False, it ends after the events that there are now.
+        - `attributes`: also read `Event.attributes`.
 
         If events after the cursor are not kept any more, it warns, and the next one has `Event.after_gap`.
         """
         request = pb.ListEventsRequest(collection=self._collection, subscription=check_text("the name", name))
         request.cursor, request.only_new, after_gap = check_text("the cursor", cursor), only_new, False
+        request.include_attributes = attributes
         request.wait.FromSeconds(_MAX_WAIT if wait else 0)
         while True:
             page = await self._connection.call("SubscriptionService/ListEvents", request, pb.ListEventsResponse)

@@ -57,6 +57,7 @@ class CollectionWrites(CollectionCalls):
         /,
         *,
         find_duplicates: bool = False,
+        drop_picture: bool = False,
         **more: Any,
     ) -> Effect | PutResult:
         """Stores an image, and replaces a stored image with the same id. When this returns, the image is durable, and
@@ -69,13 +70,15 @@ class CollectionWrites(CollectionCalls):
         - `boxes=[(left, top, width, height), …]`: up to 16 things in the picture, in fractions from 0 to 1. They are its
           regions in place of a grid, and stay while the picture does. The collection must have regions.
         - `find_duplicates`: also ask whether the picture is here already. It is stored either way.
+        - `drop_picture`: let an embedding replace an image that was stored as a picture, and so lose its thumbnail. To
+          change only attributes, use `update_attributes`.
 
         Returns `created`, `replaced` or `unchanged`; with `find_duplicates`, a `PutResult` with that and the copies. Raises
-        InvalidArgumentError if the picture cannot be decoded.
+        InvalidArgumentError if the picture cannot be decoded. Warns if the replaced image had values that are lost.
         """
         # Reading and encoding a picture would hold up other tasks.
         image = await to_thread(new_image, id, picture, attributes, more)
-        image.find_duplicates = find_duplicates
+        image.find_duplicates, image.drop_picture = find_duplicates, drop_picture and not image.picture
         result = await self._put(image)
         return result if find_duplicates else result.effect
 
@@ -86,6 +89,8 @@ class CollectionWrites(CollectionCalls):
         picture: Picture | None,
         attributes: Mapping[str, Any] | None = None,
         /,
+        *,
+        drop_picture: bool = False,
         **more: Any,
     ) -> Effect:
         """Like `put`, but undoes no change of another client. `stored` is the image as it was read, or None if there must be
@@ -95,29 +100,34 @@ class CollectionWrites(CollectionCalls):
             raise invalid_argument("put_if has no find_duplicates=; call duplicates.search(image_id=…) after it")
         image = await to_thread(new_image, id, picture, attributes, more)
         image.if_match, image.if_absent = stored.etag if stored else "", not stored
+        image.drop_picture = drop_picture and not image.picture
         return (await self._put(image)).effect
 
     async def ingest(
         self,
         source: Source,
         *,
+        ids: Iterable[str | int] | None = None,
         prefix: str = "",
         attributes: Callable[[str], Mapping[str, Any]] | None = None,
         replace: bool = False,
         replace_attributes: bool = False,
+        drop_picture: bool = False,
         reencode: bool = False,
         find_duplicates: bool = False,
         progress: bool | None = None,
     ) -> Report:
         """Stores many images.
 
-        - `source`: a folder, a DataFrame, a Hugging Face dataset, Parquet files, or an iterable of `(id, picture)` or
-          `(id, picture, attributes)`. See `Source`.
+        - `source`: a folder, a matrix, a DataFrame, a Hugging Face dataset, Parquet files, or an iterable of
+          `(id, picture)` or `(id, picture, attributes)`. See `Source`.
+        - `ids`: those of the rows of a matrix. Default: their numbers.
         - `prefix`: prepended to each id, such as `camera-b/`.
         - `attributes`: a function that returns more attributes for an id.
         - `replace`: let the files of a folder replace other pictures with their ids: edited files, or those of another
           folder. By default such a file fails with `ID_CONFLICT`. Ids from tables and iterables always replace.
         - `replace_attributes`: replace the attributes of stored images. By default, new attributes are added to them.
+        - `drop_picture`: as for `put`.
         - `reencode`: encode stored pictures again, after an update of Omma that reads some files better. Searches and
           writes go on. Pictures whose embedding changes count as replaced.
         - `find_duplicates`: ask of each image that is sent whether its picture is here already: see `Report.duplicates`. It
@@ -135,10 +145,12 @@ class CollectionWrites(CollectionCalls):
             self._connection.session,
             self.name,
             source,
+            ids=ids,
             prefix=prefix,
             attributes=attributes,
             replace=replace,
             replace_attributes=replace_attributes,
+            drop_picture=drop_picture,
             reencode=reencode,
             find_duplicates=find_duplicates,
             progress=progress,

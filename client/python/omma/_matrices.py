@@ -1,0 +1,62 @@
+"""Describes results that are matrices. `omma.results` has these classes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
+
+from omma._proto import api_pb2 as pb
+from omma._tables import to_frame
+
+if TYPE_CHECKING:
+    import numpy as np
+    import pandas
+    from numpy.typing import NDArray
+
+
+def stack(embeddings: list[pb.Embedding], dimension: int) -> NDArray[np.float32]:
+    """Returns a matrix of shape (embeddings, dimension)."""
+    import numpy as np
+
+    # A serialized embedding ends in its packed floats.
+    packed = bytearray().join(one.SerializeToString()[-4 * dimension :] for one in embeddings)
+    return np.frombuffer(packed, np.float32).reshape(len(embeddings), dimension)
+
+
+class Embeddings(NamedTuple):
+    """The embeddings of one field: `ids, X = photos.embeddings()`."""
+
+    ids: list[str]
+    """In ascending order."""
+    matrix: NDArray[np.float32]
+    """Of shape (images, dimension). Each row has length 1."""
+
+
+@dataclass(frozen=True, repr=False, eq=False)
+class Classification:
+    """The outcome of `CollectionMatrices.classify`."""
+
+    ids: list[str]
+    classes: list[str]
+    scores: NDArray[np.float32]
+    """Cosines, of shape (images, classes); NaN for a class of which the model knows no word."""
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The best class of each image, by its id."""
+        import numpy as np
+
+        return {id: self.classes[best] for id, best in zip(self.ids, np.nanargmax(self.scores, axis=1), strict=True)}
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """Returns the columns `id`, `label` and `score` for the best class, and `score_NAME` for each. Requires pandas."""
+        import numpy as np
+
+        table = to_frame(({"": {"id": id, "label": label}} for id, label in self.labels.items()), ["id", "label"])
+        table["score"] = np.nanmax(self.scores, axis=1)
+        return table.join(type(table)(self.scores, columns=[f"score_{name}" for name in self.classes]))
+
+    def __repr__(self) -> str:
+        counts = Counter(self.labels.values()).most_common()
+        return "\n".join(f"{count:>7,}  {name}" for name, count in counts) or "no images"

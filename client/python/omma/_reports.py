@@ -1,0 +1,102 @@
+"""Describes the outcomes of writes. `omma.results` has these classes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal, TypeAlias
+
+from omma._proto import api_pb2 as pb
+from omma._relations import Duplicate
+from omma.errors import OmmaError
+
+Effect: TypeAlias = Literal["created", "replaced", "unchanged"]
+"""The effect of a put or an update. `unchanged` means that the same picture and attributes were already stored."""
+
+EFFECTS: Mapping[int, Effect] = {
+    pb.PUT_EFFECT_CREATED: "created",
+    pb.PUT_EFFECT_REPLACED: "replaced",
+    pb.PUT_EFFECT_UNCHANGED: "unchanged",
+}
+
+
+@dataclass(frozen=True)
+class PutResult:
+    """The outcome of a put with `find_duplicates=True`."""
+
+    effect: Effect
+    duplicates: list[Duplicate]
+    """See `Duplicates.search`. Images that are stored at the same time do not find each other."""
+
+    @staticmethod
+    def _from_proto(result: pb.PutResult) -> PutResult:
+        return PutResult(EFFECTS[result.effect], [Duplicate._from_proto(copy) for copy in result.duplicates])
+
+
+@dataclass(frozen=True)
+class Failure:
+    """An image that `ingest` could not store, or `update_many` could not change."""
+
+    id: str
+    reason: str
+    """A stable identifier, such as `INVALID_PICTURE`: see `omma.errors`."""
+    message: str
+    """What went wrong, and what to do."""
+
+    def __str__(self) -> str:
+        printable = "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in self.id)
+        return f"{printable}: {self.message} [{self.reason}]"
+
+    @staticmethod
+    def _from_error(id: str, error: Exception) -> Failure:
+        if not isinstance(error, OmmaError):
+            return Failure(id, "INVALID_ARGUMENT", str(error))
+        return Failure(id, error.reason, f"{error.message}: {error.advice}" if error.advice else error.message)
+
+
+@dataclass
+class Report:
+    """The outcome of `ingest` or `update_many`."""
+
+    created: int = 0
+    replaced: int = 0
+    """Images whose picture or attributes changed."""
+    unchanged: int = 0
+    """Images that were already stored."""
+    failed: list[Failure] = field(default_factory=list)
+    """Images that could not be stored."""
+    skipped: int = 0
+    """Files of a folder that are hidden, or not pictures."""
+    seconds: float = 0.0
+    duplicates: dict[str, list[Duplicate]] = field(default_factory=dict)
+    """With `find_duplicates=True`: the images that have copies or other shots, by their ids. See `PutResult.duplicates`."""
+    dropped_fields: Counter[str] = field(default_factory=Counter)
+    """How many replaced images have lost their value of each field, such as your own embedding of their old picture."""
+
+    @property
+    def processed(self) -> int:
+        """Number of images that were stored, unchanged or failed."""
+        return self.created + self.replaced + self.unchanged + len(self.failed)
+
+    def __repr__(self) -> str:
+        counts = (
+            f"{self.created:,} new, {self.replaced:,} replaced, {self.unchanged:,} unchanged, {len(self.failed):,} failed"
+        )
+        if self.duplicates:
+            counts += f", {len(self.duplicates):,} with copies or other shots"
+        counts += "".join(f", {count:,} lost their {name}" for name, count in self.dropped_fields.items())
+        if self.skipped:
+            counts += f", {self.skipped:,} other files skipped"
+        failures = "".join(f"\n  {failure}" for failure in self.failed[:10])
+        rest = f"\n  … and {len(self.failed) - 10:,} more in .failed" if len(self.failed) > 10 else ""
+        rate = self.processed / self.seconds if self.seconds else 0
+        return f"{counts} in {self.seconds:.1f} s ({rate:.0f}/s){failures}{rest}"
+
+    def _count(self, result: pb.PutResult) -> None:
+        """Adds a write that has succeeded."""
+        outcome = PutResult._from_proto(result)
+        setattr(self, outcome.effect, getattr(self, outcome.effect) + 1)
+        self.dropped_fields.update(result.dropped_fields)
+        if outcome.duplicates:
+            self.duplicates[result.id] = outcome.duplicates

@@ -1,0 +1,130 @@
+# Generated from omma/aio/_attributes.py by `generate`. Do not edit.
+"""Changes the attributes of stored images."""
+
+from __future__ import annotations
+
+import time
+import warnings
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from omma import _updates
+from omma._filters import Filter, to_filter
+from omma._outage import FATAL_REASONS
+from omma._proto import api_pb2 as pb
+from omma._reports import EFFECTS
+from omma._settings import new_request_id
+from omma._sources import Table
+from omma._values import check_text
+from omma._sync._calls import CollectionCalls, warn_about_filter
+from omma.errors import OmmaError, from_status
+from omma.results import Effect, Failure, Report
+
+if TYPE_CHECKING:
+    import pandas
+
+
+class CollectionAttributes(CollectionCalls):
+    """The methods of a `Collection` that change attributes. They need no picture, and leave all else as it is."""
+
+    def update_attributes(
+        self,
+        id: str,
+        attributes: Mapping[str, Any] | None = None,
+        /,
+        *,
+        remove: str | Iterable[str] = (),
+        remove_others: bool = False,
+        if_match: str = "",
+        condition: Filter | None = None,
+    ) -> Effect:
+        """Sets attributes of one image: `update_attributes("a.jpg", {"price": 9.5})`. Returns `replaced` or `unchanged`.
+
+        - `remove`: the names of attributes to remove.
+        - `remove_others`: remove all that are not in `attributes`.
+        - `if_match`: only if this is still its `Image.etag`.
+        - `condition`: only if it satisfies this filter, such as `revision < 7`.
+
+        Raises NotFoundError if there is no such image, and PreconditionError with the reason `IMAGE_CHANGED` or
+        `CONDITION_NOT_MET`.
+        """
+        update = pb.AttributeUpdate(
+            id=check_text("the id", id),
+            remove_others=remove_others,
+            if_match=check_text("if_match=", if_match),
+            condition=to_filter(condition),
+            **_updates.change(attributes, remove),
+        )
+        [result] = self._update([update])
+        if error := from_status(result.error):
+            raise error
+        return EFFECTS[result.effect]
+
+    def update_many(
+        self,
+        source: Table | pandas.Series[Any] | Mapping[str, Mapping[str, Any]] | Iterable[tuple[str, Mapping[str, Any]]],
+        *,
+        remove_missing: bool = False,
+    ) -> Report:
+        """Sets attributes of any number of images. One that fails, for example because it does not exist, is listed in the
+        report, and the others are changed. An invalid id or name, or too large a value, raises InvalidArgumentError.
+
+        - `source`: a DataFrame whose column `id` or whose index has the ids, and whose other columns are attributes; a
+          Series with such an index and a name; or a dict from ids to dicts of attributes, or such pairs.
+        - `remove_missing`: None and NaN remove an attribute. By default they leave it as it is.
+        """
+        report, started = Report(), time.monotonic()
+        # All calls are about one collection, even if its alias is switched.
+        same = CollectionAttributes(self._connection, (self._info()).name)
+        batches = _updates.batches(_updates.read(source, remove_missing, report))
+        try:
+            while batch := next(batches, None):
+                for result in same._update(batch):
+                    if not (error := from_status(result.error)):
+                        report._count(result)
+                    elif error.reason in FATAL_REASONS:
+                        raise error
+                    else:
+                        report.failed.append(Failure._from_error(result.id, error))
+        except OmmaError as failure:
+            failure.add_note(f"{report.replaced:,} images were changed before this.")
+            raise
+        report.seconds = time.monotonic() - started
+        return report
+
+    def update_matching(
+        self,
+        filter: Filter | None,
+        attributes: Mapping[str, Any] | None = None,
+        *,
+        remove: str | Iterable[str] = (),
+        all_images: bool = False,
+        allow_unknown_attributes: bool = False,
+    ) -> int:
+        """Sets and removes attributes of the images that satisfy a filter. A job does it, and this waits for its end.
+        Returns the number of changed images, and warns of those that would have had too many attributes.
+
+        - `all_images`: confirms that there is no filter.
+        - `allow_unknown_attributes`: confirms a filter such as `not exists(seen)` although no image has that attribute.
+        """
+        request = pb.UpdateMatchingImagesRequest(
+            collection=self.name,
+            filter=to_filter(filter),
+            all_images=all_images,
+            allow_unknown_attributes=allow_unknown_attributes,
+            request_id=new_request_id(),
+            **_updates.change(attributes, remove),
+        )
+        response = self._connection.call("ImageService/UpdateMatchingImages", request, pb.UpdateMatchingImagesResponse)
+        if not allow_unknown_attributes:
+            warn_about_filter(response)
+        job = self._finish(response.job, "update")
+        if job.skipped:
+            warnings.warn(
+                f"{job.skipped:,} images were left as they are: their attributes would exceed a limit", stacklevel=2
+            )
+        return job.done
+
+    def _update(self, updates: list[pb.AttributeUpdate]) -> list[pb.PutResult]:
+        request = pb.UpdateAttributesRequest(collection=self.name, updates=updates, request_id=new_request_id())
+        return [*(self._write("ImageService/UpdateAttributes", request, pb.UpdateAttributesResponse)).results]
