@@ -12,6 +12,7 @@ mod backup;
 mod bad_input;
 mod bench;
 mod browser;
+mod clients;
 mod collections;
 mod conditional_puts;
 mod damage;

@@ -1,0 +1,105 @@
+//! The driver of the Rust client.
+
+use anyhow::{Context, Result, bail};
+use futures::{StreamExt, TryStreamExt, stream};
+use omma_client::proto::{AttributeUpdate, ListEventsRequest, NewImage, PutEffect, VectorSpace};
+use omma_client::{
+    ClientError, IngestOptions, ListOptions, Omma, Origin, ReadOptions, SearchOptions, image_from_embedding,
+    image_from_picture, query,
+};
+use omma_common::error::Reason;
+use serde_json::{Value, from_value, json};
+
+/// The value of a command's key, in the type that its place needs.
+macro_rules! given {
+    ($command:ident.$key:ident) => {
+        from_value($command[stringify!($key)].clone())?
+    };
+}
+
+pub(super) async fn answer(omma: &Omma, command: &Value) -> Result<Value> {
+    call(omma, command).await.or_else(|error| {
+        let error = error.downcast::<ClientError>()?;
+        let is_temporary = error.origin() == Origin::Transport || error.retry_after().is_some();
+        Ok(json!({ "error": error.reason().map_or("", Reason::name), "message": error.message(), "is_temporary": is_temporary }))
+    })
+}
+
+async fn call(omma: &Omma, command: &Value) -> Result<Value> {
+    let text = |key: &str| command[key].as_str().unwrap_or_default();
+    let collection = text("collection");
+    Ok(match text("op") {
+        "create" => {
+            let dimension: Option<u32> = given!(command.dimension);
+            let space = dimension.map(|dimension| VectorSpace { id: "scenarios".into(), dimension });
+            json!(omma.create_collection(collection, space).await?)
+        }
+        "put" => {
+            let image = NewImage { if_absent: given!(command.if_absent), ..image(&command["image"])? };
+            json!({ "effect": omma.put_images(collection, vec![image]).await?.remove(0).result? })
+        }
+        "upload" => {
+            let images: Vec<_> =
+                command["images"].as_array().context("no images")?.iter().map(image).collect::<Result<_>>()?;
+            let outcomes = omma.ingest(collection, stream::iter(images), IngestOptions::default());
+            let effects: Vec<_> = outcomes.map(|outcome| outcome?.result).try_collect().await?;
+            let created = effects.iter().filter(|effect| **effect == PutEffect::Created).count();
+            json!({ "created": created, "count": effects.len() })
+        }
+        "get" => json!(omma.get_image(collection, text("id"), &ReadOptions::default()).await?),
+        "update" => {
+            let (set, remove, if_match) = (given!(command.set), given!(command.remove), given!(command.if_match));
+            let update = AttributeUpdate { id: given!(command.id), set, remove, if_match, ..Default::default() };
+            json!({ "effect": omma.update_attributes(collection, vec![update]).await?.remove(0).result? })
+        }
+        "delete" => json!({ "deleted_count": omma.delete_images(collection, given!(command.ids)).await? }),
+        "search" => json!({ "ids": search(omma, collection, command).await? }),
+        "list" => {
+            let (options, mut ids) =
+                (ListOptions { page_size: given!(command.page_size), ..Default::default() }, Vec::new());
+            omma.each_image(collection, &options, |image| {
+                ids.push(image.id);
+                true
+            })
+            .await?;
+            json!({ "ids": ids })
+        }
+        "events" => {
+            let (subscription, cursor) = (given!(command.subscription), given!(command.cursor));
+            let request =
+                ListEventsRequest { collection: collection.into(), subscription, cursor, ..Default::default() };
+            let pages = omma.follow_events(request).map_ok(|page| stream::iter(page.events).map(Ok::<_, ClientError>));
+            let events: Vec<_> = pages.try_flatten().take(given!(command.count)).try_collect().await?;
+            let ids: Vec<_> = events.iter().map(|event| &event.image_id).collect();
+            json!({ "ids": ids, "cursor": events.last().map(|event| &event.cursor) })
+        }
+        other => bail!("unknown command {other}"),
+    })
+}
+
+fn image(image: &Value) -> Result<NewImage> {
+    let id: String = given!(image.id);
+    let bare = match image["picture"].as_str() {
+        Some(path) => image_from_picture(id, std::fs::read(path)?),
+        None => image_from_embedding(id, given!(image.embedding)),
+    };
+    Ok(NewImage { attributes: given!(image.attributes), ..bare })
+}
+
+async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<String>> {
+    let mut query = match command["picture"].as_str() {
+        Some(path) => query::picture(std::fs::read(path)?, given!(command.k)),
+        None => query::embedding(given!(command.embedding), given!(command.k)),
+    };
+    query.filter = from_value(json!({ "text": command["filter"], "parameters": command["parameters"] }))?;
+    let (mut token, mut ids) = (String::new(), Vec::new());
+    for _ in 0_u32..given!(command.pages) {
+        let page = omma.search_page(collection, query.clone(), &SearchOptions::default(), &token).await?;
+        ids.extend(page.hits.into_iter().map(|hit| hit.id));
+        if page.next_page_token.is_empty() {
+            break;
+        }
+        token = page.next_page_token;
+    }
+    Ok(ids)
+}
