@@ -1,0 +1,63 @@
+import { Collection } from "./collection.js";
+import { clientError } from "./error.js";
+import { toJson } from "./json.js";
+import { type Api, type CallOptions, type ClientOptions, data, pages, sleep, Transport, type WriteOptions } from "./transport.js";
+import type { Body, Job, Schemas } from "./types.js";
+
+/** A client of a cluster. It needs no closing. Its calls throw an `OmmaError` when retries do not help. */
+export class Omma {
+  /** The routes of the REST API with their types, and with this client's key, retries and errors. */
+  readonly api: Api;
+  readonly #transport: Transport;
+
+  /** `url` is that of the HTTP port, and may have a proxy's path. */
+  constructor(url = "http://127.0.0.1:8080", options: ClientOptions = {}) {
+    this.#transport = new Transport(url, options);
+    this.api = this.#transport.api;
+  }
+
+  /** The collection with this name or alias. Makes no call. */
+  collection(name: string): Collection {
+    return new Collection(this.#transport, name);
+  }
+
+  /** Creates a collection, by default with the cluster's model. `COLLECTION_EXISTS` if the name is taken. */
+  async createCollection(
+    collection: string,
+    settings: Body<"CreateCollection"> = {},
+    options?: WriteOptions,
+  ): Promise<Collection> {
+    const fetch = this.#transport.fetcher(options);
+    await this.api.PUT("/v1/collections/{collection}", { params: { path: { collection } }, body: await toJson(settings), fetch });
+    return this.collection(collection);
+  }
+
+  /** Deletes a collection with all its images. */
+  async deleteCollection(collection: string, options?: WriteOptions): Promise<void> {
+    await this.api.DELETE("/v1/collections/{collection}", {
+      params: { path: { collection } },
+      fetch: this.#transport.fetcher(options),
+    });
+  }
+
+  /** All collections that the key may see. */
+  async *collections(options?: CallOptions): AsyncGenerator<Schemas["Collection"]> {
+    const fetch = this.#transport.fetcher(options);
+    const read = (page_token: string) => data(this.api.GET("/v1/collections", { params: { query: { page_token } }, fetch }));
+    for await (const page of pages(read)) yield* page.collections;
+  }
+
+  /** Waits until a job is done, or `signal` is aborted. `JOB_STOPPED` if it fails or is cancelled. */
+  async waitForJob(job_id: number, options?: CallOptions): Promise<Job> {
+    const fetch = this.#transport.fetcher(options);
+    for (;;) {
+      const job = await data(this.api.GET("/v1/jobs/{job_id}", { params: { path: { job_id } }, fetch }));
+      if (job.state === "done") return job;
+      if (job.state === "failed" || job.state === "cancelled") {
+        const why = job.state === "failed" ? `has failed: ${job.last_error}` : "was cancelled";
+        throw clientError("FAILED_PRECONDITION", "JOB_STOPPED", `job ${job_id} ${why}`);
+      }
+      await sleep(500, options?.signal);
+    }
+  }
+}

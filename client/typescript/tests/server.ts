@@ -1,0 +1,40 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { type AddressInfo, createServer, type Server } from "node:net";
+import { tmpdir } from "node:os";
+
+/** Listens on a free port, and returns `HOST:PORT`. */
+export async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Runs `omma serve` until `stop` is called, or this process ends. */
+export async function serve(...flags: string[]) {
+  const holders = [createServer(), createServer(), createServer()];
+  const [http, grpc, shard] = await Promise.all(holders.map(listen));
+  const data = await mkdtemp(`${tmpdir()}/omma-`);
+  for (const holder of holders) holder.close();
+  const ports = [`--http=${http}`, `--listen=${grpc}`, `--shard-listen=${shard}`];
+  const all = ["serve", `--data=${data}`, "--log=error", "--exit-on-stdin-eof", ...ports, ...flags];
+  const child = spawn(process.env.OMMA_BINARY ?? "../../target/debug/omma", all, { stdio: ["pipe", "pipe", "inherit"] });
+  const ended = once(child, "exit");
+  await Promise.race([once(child.stdout, "data"), ended.then(() => Promise.reject(new Error("omma serve has not started")))]);
+  async function stop() {
+    child.stdin.end();
+    await ended;
+    await rm(data, { recursive: true });
+  }
+  return { url: `http://${http}`, stop };
+}
+
+export function photo(name: "cat" | "cup" | "rocket") {
+  return readFile(`../../integration-tests/tests/cluster/real_models/${name}.jpg`);
+}
+
+export async function take<T>(items: AsyncIterable<T>, most = Infinity): Promise<T[]> {
+  const taken = [];
+  for await (const item of items) if (taken.push(item) >= most) break;
+  return taken;
+}
