@@ -10,8 +10,8 @@ from PIL import Image
 PHOTOS = ROOT / "integration-tests/tests/cluster/real_models"
 TINY_MODELS = ROOT / "shard/encoder/models/fixtures/publishers"
 COPIES = {
-    "rocket.jpg": ["query.jpg", "upload.jpg", "a.jpg", "b.jpg", "test-set/1.jpg"],
-    "cat.jpg": ["cat.jpg", "garden/0412.jpg"],
+    "rocket.jpg": ["query.jpg", "upload.jpg", "a.jpg", "b.jpg", "test-set/1.jpg", "products/a.jpg"],
+    "cat.jpg": ["cat.jpg", "garden/0412.jpg", "products/c.jpg", "products/d.jpg"],
     "cup.jpg": ["lamp.jpg", "room.jpg", "Pictures/room.jpg", "Pictures/room (1).jpg"],
 }
 
@@ -34,11 +34,19 @@ def add_tiny_models(home):
         (home / name / "calibration.json").write_text(json.dumps({"pictures": scores, "texts": scores}))
 
 
+def add_clone(home):
+    """Adds the parts of a fresh clone that programs are built with."""
+    for part in ("client/go", "client/typescript", "integration-tests/stubs", "proto"):
+        shutil.copytree(ROOT / part, home / "omma" / part, ignore=shutil.ignore_patterns("node_modules", "dist", "target"))
+    shutil.copy(ROOT / "LICENSE", home / "omma")
+
+
 def create(home, http):
     for photo, names in COPIES.items():
         for name in names:
             (home / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(PHOTOS / photo, home / name)
+    Image.open(home / "products/a.jpg").rotate(7).save(home / "products/b.jpg")
     (home / "labels.csv").write_text("id,label,product,stock\n")
     add_products(home, [1, 2, 7, 9])
     picture = base64.b64encode((home / "cat.jpg").read_bytes()).decode()

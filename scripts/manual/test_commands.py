@@ -82,6 +82,8 @@ def test_the_commands_succeed(page, homes):
     if page.stem == "learning":
         # Learning needs 40 images, which would slow the other pages down.
         home.add_products(folder, range(10, 26))
+    if page.stem in ("services", "stubs"):
+        home.add_clone(folder)
     if page.stem == "first-steps":
         run(network.adapt(script_of(page)), folder)
         return

@@ -61,6 +61,12 @@ def test_the_table_has_all_reasons():
     assert reasons.PAGE.read_text() == reasons.page(), "run scripts/manual/reasons.py"
 
 
+@pytest.mark.parametrize("language", ["go", "ts"])
+def test_the_first_program_of_a_service_is_short(language):
+    [program] = [block.code for block in blocks(DOCS / "services.md") if block.language == language]
+    assert len(program.splitlines()) <= 30
+
+
 def test_every_page_is_in_the_summary():
     assert not set(DOCS.glob("*.md")) - {SUMMARY, *chapters()}
 
