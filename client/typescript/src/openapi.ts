@@ -255,7 +255,8 @@ export interface paths {
         /** @description Counts the images that satisfy a filter, in total and for each value of some attributes. */
         get: operations["CountImages"];
         put?: never;
-        post?: never;
+        /** @description Counts the images that satisfy a filter, in total and for each value of some attributes. */
+        post: operations["CountImagesByBody"];
         delete?: never;
         options?: never;
         head?: never;
@@ -349,6 +350,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/collections/{collection}/embed": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Returns the embeddings of up to 64 pictures or texts, and stores nothing. Each has its own outcome. */
+        post: operations["Embed"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/collections/{collection}/fields": {
         parameters: {
             query?: never;
@@ -358,7 +376,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Adds a field. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile. If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that of another field. */
+        /** @description Adds a field: another model (`omma collection add-model`), regions, or a computed value. Unless callers supply it, a job backfills it from the thumbnails or from its input while the collection answers. Once every image has a new VECTOR, that becomes the default, unless one was chosen meanwhile. If the collection has the field already, this starts its job again, unless that is running. FIELD_EXISTS if the name is that of another field. */
         post: operations["AddField"];
         delete?: never;
         options?: never;
@@ -409,7 +427,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Returns up to 1000 images. Omits those that do not exist. */
+        /** @description Returns up to 1000 images. Omits those that do not exist, and names those that do not fit into the answer's 4 MiB. */
         post: operations["BatchGetImages"];
         delete?: never;
         options?: never;
@@ -451,7 +469,8 @@ export interface paths {
         delete: operations["DeleteImage"];
         options?: never;
         head?: never;
-        patch?: never;
+        /** @description Sets and removes attributes of one image. */
+        patch: operations["UpdateImage"];
         trace?: never;
     };
     "/v1/collections/{collection}/images/{id}/thumbnail": {
@@ -499,6 +518,23 @@ export interface paths {
         put?: never;
         /** @description Fits a linear projection that brings images with the same label together, and tries it on images and on classes that it has held back. If it is better, it is added as by AddField. This takes some seconds. */
         post: operations["LearnProjection"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/collections/{collection}/list": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Lists images in pages, ordered by id, by the time when they were first stored, or by an attribute. The pages contain every image exactly once that exists the whole time, and whose attribute of the order keeps its value. */
+        post: operations["ListImagesByBody"];
         delete?: never;
         options?: never;
         head?: never;
@@ -563,10 +599,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** @description Answers one query. */
+        /** @description Answers one query with a page of hits. */
         get: operations["SearchByParameters"];
         put?: never;
-        /** @description Answers one query. */
+        /** @description Answers one query with a page of hits. */
         post: operations["Search"];
         delete?: never;
         options?: never;
@@ -583,7 +619,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** @description Answers up to 64 queries. Each has its own outcome. */
+        /** @description Answers up to 64 queries. Each has its own outcome. Those whose hits do not fit into the answer's 4 MiB get MESSAGE_TOO_LARGE: send each of them to Search. */
         post: operations["BatchSearch"];
         delete?: never;
         options?: never;
@@ -616,7 +652,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** @description Creates a subscription. After it returns, each put that creates or changes a matching image makes exactly one event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken. */
+        /** @description Creates a subscription. After it returns, each put or update that creates or changes a matching image makes exactly one event. Restores make none. SUBSCRIPTION_EXISTS if the name is taken. */
         put: operations["CreateSubscription"];
         post?: never;
         /** @description Deletes a subscription and its events. */
@@ -654,6 +690,40 @@ export interface paths {
         get: operations["FollowEvents"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/collections/{collection}/update": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Sets and removes attributes of stored images, and leaves all else as it is. Each update is atomic and has its own outcome, so concurrent updates of different attributes all take effect. */
+        post: operations["UpdateAttributes"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/collections/{collection}/update-matching": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** @description Starts a job that sets and removes attributes of the images that satisfy a filter, and waits up to two seconds for it to end. */
+        post: operations["UpdateMatchingImages"];
         delete?: never;
         options?: never;
         head?: never;
@@ -854,7 +924,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * Format: uint64
              * @description The job that backfills the field; 0 if callers supply it.
@@ -870,7 +940,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -896,7 +966,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -904,7 +974,7 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
@@ -931,10 +1001,60 @@ export interface components {
         /** @description Number of images for each value of an attribute. Each string of a list counts separately. */
         AttributeCounts: {
             attribute: string;
-            /** @description There are more values. If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low. */
+            /**
+             * @description There are more values than were asked for, or than fit into the answer.
+             *     If a shard group has more than 1000, or more than 512 KiB of them, the counts may be too low.
+             */
             truncated: boolean;
             /** @description Most frequent first. */
             values: components["schemas"]["ValueCount"][];
+        };
+        /** @description A change of the attributes of one stored image. */
+        AttributeUpdate: {
+            /**
+             * @description Updates the image only if it satisfies this filter of up to 4 KiB, such as "revision < 7". Otherwise its error is
+             *     CONDITION_NOT_MET.
+             */
+            condition?: components["schemas"]["Filter"];
+            /**
+             * @description File attributes to add or overwrite, except boxes: see NewImage.file_attributes. The image must have been stored as a picture.
+             * @default {}
+             */
+            file_attributes?: {
+                [key: string]: components["schemas"]["AttributeValue"];
+            };
+            /**
+             * @description IMAGE_NOT_FOUND if there is no such image, or it has expired; with if_match, IMAGE_CHANGED.
+             * @default
+             */
+            id?: string;
+            /**
+             * @description See NewImage.if_match.
+             * @default
+             */
+            if_match?: string;
+            /**
+             * @description Names of up to 64 attributes to remove, none of them in set. The image need not have them.
+             * @default []
+             */
+            remove?: string[];
+            /**
+             * @description Removes all attributes that are not in set.
+             * @default false
+             */
+            remove_others?: boolean;
+            /**
+             * @description Attributes to add or overwrite. The limits of NewImage.attributes hold for all that the image has afterwards.
+             * @default {}
+             */
+            set?: {
+                [key: string]: components["schemas"]["AttributeValue"];
+            };
+        };
+        /** @description A text, a number, a boolean, a list of texts, or a time. */
+        AttributeValue: string | number | boolean | string[] | {
+            /** Format: date-time */
+            time: string;
         };
         /** @description A complete stored image. */
         BackupImage: {
@@ -961,7 +1081,7 @@ export interface components {
         };
         /** @description All that the cluster knows of a collection besides its images. */
         BackupMetadata: {
-            collection?: components["schemas"]["Collection"] | null;
+            collection?: components["schemas"]["Collection"];
             /**
              * @description The oldest first. Their events are not kept.
              * @default []
@@ -992,13 +1112,15 @@ export interface components {
         BatchGetImagesResponse: {
             /** @description In the order of the request, without those that do not exist. */
             images: components["schemas"]["Image"][];
+            /** @description The last ids of the request, if the answer had no room for their images. They may well exist: ask for them again. */
+            remaining_ids: string[];
         };
         BatchSearchResponse: {
             /** @description In the order of the request. */
             results: components["schemas"]["BatchSearchResult"][];
         };
         BatchSearchResult: {
-            coverage?: components["schemas"]["Coverage"] | null;
+            coverage?: components["schemas"]["Coverage"];
             error?: components["schemas"]["Failure"];
             /** @description Names of the fields that were compared. */
             fields?: string[];
@@ -1011,10 +1133,22 @@ export interface components {
             missing_counts?: {
                 [key: string]: number;
             };
-            timings?: components["schemas"]["SearchTimings"] | null;
+            /**
+             * @description Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
+             *     Only set if no image satisfies the filter.
+             */
+            mistyped_attributes?: string[];
+            /**
+             * @description Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
+             *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+             */
+            next_page_token?: string;
+            timings?: components["schemas"]["SearchTimings"];
+            /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
+            truncated?: boolean;
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
             unknown_attributes?: string[];
-            /** @description Words of the query that the model does not know. They were ignored. */
+            /** @description Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits. */
             unknown_words?: string[];
         };
         BeginBackupResponse: {
@@ -1027,7 +1161,7 @@ export interface components {
              */
             map_epoch: number;
             /** @description The snapshots have the values of exactly these fields, whatever happens to the collection later. */
-            metadata?: components["schemas"]["BackupMetadata"] | null;
+            metadata?: components["schemas"]["BackupMetadata"];
         };
         /** @description A rectangle in an upright picture, in fractions of its width and height: 0 to 1, from its top left corner. */
         BoundingBox: {
@@ -1091,10 +1225,11 @@ export interface components {
              */
             remaining_count: number;
             /** @description Covers all that the job has done so far. */
-            session_token?: string | null;
+            session_token?: string;
             /**
              * Format: uint64
              * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+             *     Those of an update are only counted.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -1119,7 +1254,7 @@ export interface components {
             /** @description The requests that this coordinator has answered since it started. */
             requests: components["schemas"]["RequestCount"][];
             /** @description Vector space of the model that the cluster was formed with. A node whose encoder has another one is not ready. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /** @description Version of the coordinator that answered. */
             version: string;
             /**
@@ -1164,7 +1299,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Images keep where their pictures were taken: see Image.file_attributes.
              * @default false
@@ -1175,7 +1310,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -1201,7 +1336,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -1209,7 +1344,7 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
@@ -1248,6 +1383,8 @@ export interface components {
             };
             /** Format: uint64 */
             image_count: number;
+            /** @description See SearchResponse.mistyped_attributes. */
+            mistyped_attributes?: string[];
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
             unknown_attributes?: string[];
         };
@@ -1302,7 +1439,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Images keep where their pictures were taken: see Image.file_attributes.
              * @default false
@@ -1313,7 +1450,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -1339,7 +1476,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -1347,7 +1484,7 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
@@ -1358,13 +1495,10 @@ export interface components {
         CreateSubscriptionResponse: {
             /** Format: date-time */
             create_time?: string;
-            /** @description Name of the field that is compared. */
+            /** @description Name of the field that is compared; empty for a filter alone. */
             field: string;
-            /**
-             * @description As it was given. Absent: all images.
-             * @example colour = 'red' and price < 10
-             */
-            filter?: string | null;
+            /** @description As it was given. Absent: all images. */
+            filter?: components["schemas"]["Filter"];
             image_id: string;
             /**
              * Format: float
@@ -1378,11 +1512,11 @@ export interface components {
              * @description Events are kept for this long, and deleted soon after.
              */
             retention?: number;
-            /** @description The words or the id that it looks for; both are empty for a picture or an embedding. */
+            /** @description The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone. */
             text: string;
         };
         DecideDuplicatesResponse: {
-            session_token?: string | null;
+            session_token?: string;
         };
         /**
          * @description What somebody has decided about an image.
@@ -1403,7 +1537,7 @@ export interface components {
              * @description Number of images that were deleted.
              */
             deleted_count: number;
-            session_token?: string | null;
+            session_token?: string;
         };
         DeleteMatchingImagesResponse: {
             /**
@@ -1412,7 +1546,7 @@ export interface components {
              */
             collection_uid: number;
             /** @description Its done_count is the number of deleted images. Unless it is done, follow it with GetJob. */
-            job?: components["schemas"]["Job"] | null;
+            job?: components["schemas"]["Job"];
             /** @description See ListImagesResponse.unknown_attributes. */
             unknown_attributes?: string[];
         };
@@ -1465,7 +1599,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Images keep where their pictures were taken: see Image.file_attributes.
              * @default false
@@ -1476,7 +1610,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -1502,7 +1636,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -1510,7 +1644,7 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
@@ -1521,7 +1655,7 @@ export interface components {
         Duplicate: {
             id: string;
             /** @description How the stored image relates to that picture. */
-            relation?: components["schemas"]["Relation"] | null;
+            relation?: components["schemas"]["Relation"];
             /**
              * Format: float
              * @description See Hit.score.
@@ -1540,10 +1674,7 @@ export interface components {
             decision: components["schemas"]["Decision"];
             /** @description Those of width, height, bytes, format, pages, taken, camera and folder that its file knows. */
             file_attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             id: string;
             /**
@@ -1559,7 +1690,7 @@ export interface components {
             /** @description For an image that is not kept: why the kept one is preferred. */
             reason: components["schemas"]["KeepReason"];
             /** @description How it relates to the representative. Absent for the representative. */
-            relation?: components["schemas"]["Relation"] | null;
+            relation?: components["schemas"]["Relation"];
         };
         /**
          * @description What two pictures are to each other.
@@ -1596,6 +1727,32 @@ export interface components {
             duplicates: components["schemas"]["Duplicate"][];
             id: string;
         };
+        /** @description Either a picture or a text. */
+        EmbedInput: {
+            /**
+             * @description See NewImage.picture.
+             * @default
+             */
+            picture?: string;
+            /**
+             * @description See Query.text.
+             * @default
+             */
+            text?: string;
+        };
+        EmbedResponse: {
+            /** @description Name of the field. Only embeddings of the same field can be compared. */
+            field: string;
+            /** @description In the order of the request. */
+            results: components["schemas"]["EmbedResult"][];
+        };
+        EmbedResult: {
+            /** @description Of unit length. Absent if error is set, or if a text names nothing that the model knows. The built-in model leaves colours out. */
+            embedding?: number[];
+            error?: components["schemas"]["Failure"];
+            /** @description See SearchResponse.unknown_words. */
+            unknown_words: string[];
+        };
         /** @description A node's encoder. */
         EncoderStatus: {
             /** Format: uint64 */
@@ -1612,7 +1769,7 @@ export interface components {
              *     space: collections stay valid when it changes.
              */
             text_tower: string;
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description The answer to a request that has failed. */
         Error: {
@@ -1621,25 +1778,35 @@ export interface components {
         /** @description How well a method did on what it had not learned from. */
         Evaluation: {
             /** @description On other images of the classes that it has learned from. Absent if there are too few. */
-            known_classes?: components["schemas"]["Quality"] | null;
+            known_classes?: components["schemas"]["Quality"];
             method: components["schemas"]["LearningMethod"];
             /** @description On classes that it has never seen. Absent if there are too few. */
-            new_classes?: components["schemas"]["Quality"] | null;
+            new_classes?: components["schemas"]["Quality"];
         };
         /** @description An image that has matched a subscription. It may have been changed or deleted since. */
         Event: {
-            box?: components["schemas"]["BoundingBox"] | null;
+            /** @description With include_attributes: those that the image has when the event is read, or that it is deleted or has expired by then. */
+            attributes?: {
+                [key: string]: components["schemas"]["AttributeValue"];
+            };
+            box?: components["schemas"]["BoundingBox"];
             /** @description For reading on after this event. */
             cursor: string;
+            image_deleted?: boolean;
             image_id: string;
             /**
              * Format: float
-             * @description See Hit.score and Hit.box.
+             * @description See Hit.relevance. Absent for a filter alone.
+             */
+            relevance?: number;
+            /**
+             * Format: float
+             * @description See Hit.score and Hit.box. For a filter alone, the score is 1.
              */
             score: number;
             /**
              * Format: date-time
-             * @description When it was stored, by the clock of a server.
+             * @description When it was stored or updated, by the clock of a server.
              */
             time?: string;
         };
@@ -1675,7 +1842,7 @@ export interface components {
              * Format: uint64
              * @description Output only: the number of images that have a value. Present with Collection.image_count.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Name of the field that this one belongs to: a ready VECTOR that is no projection. Empty in a request for regions: the
              *     field with their model, or else the default field.
@@ -1699,7 +1866,7 @@ export interface components {
              */
             name?: string;
             /** @description Its weights are only in requests, and in the answer to GetProjection. */
-            projection?: components["schemas"]["Projection"] | null;
+            projection?: components["schemas"]["Projection"];
             /**
              * @description Who computes the values. Empty in a request: it follows from model, projection or vector_space.
              *       - "supplied": callers send embeddings of the vector_space.
@@ -1720,7 +1887,7 @@ export interface components {
              * @description Of embeddings. With a model, absent in a request means that it sees all of each picture: the id is then the model's,
              *     followed by "-whole". The model's own vector space means that pictures are prepared as by its publisher, who may crop them.
              */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description A field of the request that is wrong. */
         FieldFailure: {
@@ -1745,6 +1912,17 @@ export interface components {
          * @enum {string}
          */
         FieldState: "unspecified" | "ready" | "backfilling";
+        /** @description A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text. */
+        Filter: string | {
+            all_of?: components["schemas"]["Filter"][];
+            any_of?: components["schemas"]["Filter"][];
+            ids?: string[];
+            not?: components["schemas"]["Filter"];
+            parameters?: {
+                [key: string]: components["schemas"]["AttributeValue"] | components["schemas"]["AttributeValue"][];
+            };
+            text?: string;
+        };
         /** @description Long work on the images of a collection. */
         FindDuplicatesResponse: {
             /** @description The collection's own name. */
@@ -1782,10 +1960,11 @@ export interface components {
              */
             remaining_count: number;
             /** @description Covers all that the job has done so far. */
-            session_token?: string | null;
+            session_token?: string;
             /**
              * Format: uint64
              * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+             *     Those of an update are only counted.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -1838,7 +2017,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Images keep where their pictures were taken: see Image.file_attributes.
              * @default false
@@ -1849,7 +2028,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -1875,7 +2054,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -1883,7 +2062,7 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
@@ -1893,10 +2072,7 @@ export interface components {
         /** @description A stored image. Omma does not keep the bytes of the picture. */
         GetImageResponse: {
             attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
@@ -1918,10 +2094,7 @@ export interface components {
             etag: string;
             /** @description The values of its fields of the kinds NUMBER and KEYWORDS, by their names. Its colours are among them, as omma.colours. */
             fields?: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
@@ -1929,10 +2102,7 @@ export interface components {
              *     folder and boxes, if the sender has named them. Filters, counts and orders use each one that attributes does not have.
              */
             file_attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte. */
             id: string;
@@ -1981,10 +2151,11 @@ export interface components {
              */
             remaining_count: number;
             /** @description Covers all that the job has done so far. */
-            session_token?: string | null;
+            session_token?: string;
             /**
              * Format: uint64
              * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+             *     Those of an update are only counted.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -1995,7 +2166,7 @@ export interface components {
             time_left?: number;
         };
         GetProjectionResponse: {
-            projection?: components["schemas"]["Projection"] | null;
+            projection?: components["schemas"]["Projection"];
         };
         /** @description A snapshot of one shard group at one applied index. */
         GroupBackup: {
@@ -2012,7 +2183,7 @@ export interface components {
         GroupFailure: {
             /**
              * Format: int32
-             * @description A google.rpc.Code.
+             * @description A gRPC status code.
              */
             code: number;
             /** Format: uint32 */
@@ -2037,25 +2208,16 @@ export interface components {
         /** @description One result of a search. */
         Hit: {
             attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description The part of the image that has the score: a region, or a view of a long picture. Absent: the whole image. */
-            box?: components["schemas"]["BoundingBox"] | null;
+            box?: components["schemas"]["BoundingBox"];
             fields?: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description See Image.file_attributes and Image.fields. Both are returned with attributes. */
             file_attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             id: string;
             /**
@@ -2064,7 +2226,7 @@ export interface components {
              *     ones about 0.05, and verified ones 1. An embedding as a target counts as a picture's. Absent if the model is not
              *     calibrated, or the collection has a vector space of its own.
              */
-            relevance?: number | null;
+            relevance?: number;
             /**
              * Format: float
              * @description Cosine similarity to the query: -1 to 1. What is a good score depends on the model and on the kind of query. Where several
@@ -2078,6 +2240,8 @@ export interface components {
             };
             /** @description For a recommendation: the id of the liked image that it is for. */
             seed_id?: string;
+            /** @description See Image.thumbnail. Only returned on request. Also empty if the image was deleted during the search. */
+            thumbnail?: string;
             /**
              * @description Geometric verification has found the query's own picture in the thumbnail, and box is exactly where. Such hits come first,
              *     whatever their scores. If the query is one picture, up to 24 images are looked at: the best ones if it has a box, and
@@ -2088,10 +2252,7 @@ export interface components {
         /** @description A stored image. Omma does not keep the bytes of the picture. */
         Image: {
             attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description What the image passes on if it is renamed, for NewImage.carry_over. Opaque. Only returned on request, and empty if there
@@ -2113,10 +2274,7 @@ export interface components {
             etag: string;
             /** @description The values of its fields of the kinds NUMBER and KEYWORDS, by their names. Its colours are among them, as omma.colours. */
             fields?: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description What its file knows, as far as it does: taken, year, camera, width, height, format, bytes, keywords, rating, page and
@@ -2124,10 +2282,7 @@ export interface components {
              *     folder and boxes, if the sender has named them. Filters, counts and orders use each one that attributes does not have.
              */
             file_attributes: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Chosen by the caller: 1 to 256 bytes of UTF-8 without control characters. Compared byte by byte. */
             id: string;
@@ -2150,15 +2305,15 @@ export interface components {
         IngestResult: {
             /** @description The stored copies, if the line has asked for them and there are some. */
             duplicates?: components["schemas"]["Duplicate"][];
-            effect?: components["schemas"]["PutEffect"] | null;
-            error?: components["schemas"]["Failure"] | null;
-            id?: string | null;
+            effect?: components["schemas"]["PutEffect"];
+            error?: components["schemas"]["Failure"];
+            id?: string;
             /**
              * Format: uint64
              * @description The number of the line, from 1.
              */
-            line?: number | null;
-            session_token?: string | null;
+            line?: number;
+            session_token?: string;
         };
         /** @description Long work on the images of a collection. */
         Job: {
@@ -2197,10 +2352,11 @@ export interface components {
              */
             remaining_count: number;
             /** @description Covers all that the job has done so far. */
-            session_token?: string | null;
+            session_token?: string;
             /**
              * Format: uint64
              * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+             *     Those of an update are only counted.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -2215,9 +2371,10 @@ export interface components {
          *     - "delete_matching": Deletes the images that satisfy a filter.
          *     - "backfill": Computes a field for the images that lack it.
          *     - "find_duplicates": Looks for the copies of each image. When none remains, it forms the groups.
+         *     - "update_matching": Sets and removes attributes of the images that satisfy a filter.
          * @enum {string}
          */
-        JobKind: "unspecified" | "delete_matching" | "backfill" | "find_duplicates";
+        JobKind: "unspecified" | "delete_matching" | "backfill" | "find_duplicates" | "update_matching";
         /**
          * @description Where a job stands.
          *     - "waiting": The job has done all that it can for now, and goes on by itself: it waits for the pictures of skipped images, or
@@ -2309,6 +2466,8 @@ export interface components {
         };
         ListImagesResponse: {
             images: components["schemas"]["Image"][];
+            /** @description See SearchResponse.mistyped_attributes. */
+            mistyped_attributes?: string[];
             /** @description Empty after the last page. */
             next_page_token: string;
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
@@ -2333,12 +2492,43 @@ export interface components {
             /** @description Slots that are moving between groups. Only on the first page. */
             slot_moves: components["schemas"]["SlotMove"][];
         };
+        /** @description Which page of which images to list. */
+        ListQuery: {
+            /** @description Absent: all images. */
+            filter?: components["schemas"]["Filter"];
+            /**
+             * @description Only images whose id begins with this.
+             * @default
+             */
+            id_prefix?: string;
+            /** @default false */
+            include_embeddings?: boolean;
+            /** @default false */
+            include_thumbnail?: boolean;
+            /** @description Orders by the time when images were first stored. */
+            order?: components["schemas"]["Age"];
+            /** @description Orders by an attribute, a number or a time; with `-` before its name, from the greatest. */
+            order_by?: string;
+            /**
+             * Format: int32
+             * @description Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
+             * @default 0
+             */
+            page_size?: number;
+            /**
+             * @description The `next_page_token` of the previous page, which had the same filter, prefix and order.
+             * @default
+             */
+            page_token?: string;
+        };
         ListSkippedImagesResponse: {
             images: components["schemas"]["SkippedImage"][];
             /** @description Empty after the last page. */
             next_page_token: string;
         };
         ListSubscriptionsResponse: {
+            /** @description Empty after the last page. A page has as many as fit into 4 MiB, which mostly are all. */
+            next_page_token: string;
             subscriptions: components["schemas"]["Subscription"][];
         };
         LoadModelResponse: {
@@ -2348,7 +2538,7 @@ export interface components {
              */
             loaded_count: number;
             /** @description Absent until all shard nodes that answer have loaded it, and these are a majority. */
-            model?: components["schemas"]["Model"] | null;
+            model?: components["schemas"]["Model"];
             /**
              * Format: uint32
              * @description Shard nodes that answered.
@@ -2361,7 +2551,7 @@ export interface components {
             files: components["schemas"]["ModelFile"][];
             /** @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit. */
             name: string;
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description One file of a model's folder. */
         ModelFile: {
@@ -2446,10 +2636,7 @@ export interface components {
              * @default {}
              */
             attributes?: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /** @description Up to 16 things in the picture, which are its regions in place of a grid. */
             boxes?: components["schemas"]["Box"][];
@@ -2459,10 +2646,12 @@ export interface components {
              */
             carry_over?: string;
             /**
-             * @description For the field that the collection was created with.
-             * @default null
+             * @description Lets embeddings replace an image that was stored as a picture, which loses its thumbnail.
+             * @default false
              */
-            embedding?: number[] | null;
+            drop_picture?: boolean;
+            /** @description For the field that the collection was created with. */
+            embedding?: number[];
             /**
              * @description By the names of their fields. Beside a picture, they can only be for supplied fields.
              * @default {}
@@ -2475,10 +2664,7 @@ export interface components {
              * @default {}
              */
             file_attributes?: {
-                [key: string]: string | number | boolean | string[] | {
-                    /** Format: date-time */
-                    time: string;
-                };
+                [key: string]: components["schemas"]["AttributeValue"];
             };
             /**
              * @description Answers with the copies of the picture that are stored already. Also a parameter beside a picture or a form.
@@ -2495,20 +2681,16 @@ export interface components {
              * @default false
              */
             if_absent?: boolean;
-            /**
-             * @description Stores the image only if the stored one has this etag.
-             * @default null
-             */
-            if_match?: string | null;
-            /** @default null */
-            picture?: string | null;
+            /** @description Stores the image only if the stored one has this etag. */
+            if_match?: string;
+            picture?: string;
             /**
              * @description Encodes the picture even if the same one is stored under this id.
              * @default false
              */
             reencode?: boolean;
             /**
-             * @description Changes only these parts of the stored image: "attributes", and supplied fields by their names.
+             * @description Changes only these supplied fields of the stored image, by their names.
              * @default []
              */
             update_mask?: string[];
@@ -2528,7 +2710,7 @@ export interface components {
         /** @description A shard node. */
         NodeStatus: {
             address: string;
-            encoder?: components["schemas"]["EncoderStatus"] | null;
+            encoder?: components["schemas"]["EncoderStatus"];
             /** @description The cluster's models on this node, ordered by name. */
             models: components["schemas"]["ModelStatus"][];
             node_id: string;
@@ -2581,10 +2763,11 @@ export interface components {
              */
             remaining_count: number;
             /** @description Covers all that the job has done so far. */
-            session_token?: string | null;
+            session_token?: string;
             /**
              * Format: uint64
              * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+             *     Those of an update are only counted.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -2625,30 +2808,40 @@ export interface components {
             weights?: string;
         };
         /**
-         * @description Effect of a put.
+         * @description Effect of a put or an update.
          *     - "created": There was no image with this id.
-         *     - "replaced": The image with this id was replaced.
+         *     - "replaced": The image with this id was replaced, or updated.
          *     - "unchanged": The same picture and attributes were already stored.
          * @enum {string}
          */
         PutEffect: "unspecified" | "created" | "replaced" | "unchanged";
         /** @description The result for one image. */
         PutImageResponse: {
+            /**
+             * @description The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
+             *     embeddings of another picture, or omma.thumbnail.
+             */
+            dropped_fields?: string[];
             /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other. */
             duplicates?: components["schemas"]["Duplicate"][];
             effect?: components["schemas"]["PutEffect"];
             /** @description Absent or code 0 if the image is stored. */
             error?: components["schemas"]["Failure"];
             id: string;
-            session_token?: string | null;
+            session_token?: string;
         };
         PutImagesResponse: {
             /** @description In the order of the request. */
             results: components["schemas"]["PutResult"][];
-            session_token?: string | null;
+            session_token?: string;
         };
         /** @description The result for one image. */
         PutResult: {
+            /**
+             * @description The fields in which the replaced image had a value, and in which this one neither has one nor will get one: such as supplied
+             *     embeddings of another picture, or omma.thumbnail.
+             */
+            dropped_fields?: string[];
             /** @description With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other. */
             duplicates?: components["schemas"]["Duplicate"][];
             effect?: components["schemas"]["PutEffect"];
@@ -2684,11 +2877,15 @@ export interface components {
             /**
              * Format: float
              * @description How thoroughly to look, as a multiple of what is usual: 0.1 to 100.
-             * @default null
              */
-            accuracy?: number | null;
+            accuracy?: number;
+            /**
+             * @description Returns only these attributes of the hits: up to 64.
+             * @default []
+             */
+            attribute_names?: string[];
             /** @description Only this part of the picture, or of the stored image, is the query. */
-            box?: components["schemas"]["Box"] | null;
+            box?: components["schemas"]["Box"];
             /**
              * @description Only the best hit of each group of duplicates.
              * @default false
@@ -2697,35 +2894,23 @@ export interface components {
             /**
              * Format: float
              * @description How much hits should differ from each other: 0 to 1.
-             * @default null
              */
-            diversity?: number | null;
-            /** @default null */
-            embedding?: number[] | null;
+            diversity?: number;
+            embedding?: number[];
             /** @description The fields to compare: up to 8, which give one ranking. Empty: the collection's default field. */
             fields?: components["schemas"]["WeightedField"][];
-            /**
-             * @description Only finds images whose attributes satisfy it.
-             * @default null
-             * @example colour = 'red' and price < 10
-             */
-            filter?: string | null;
-            /**
-             * @description An attribute. Each of its values gets at most `group_size` hits.
-             * @default null
-             */
-            group_by?: string | null;
+            /** @description Only finds images whose attributes satisfy it. */
+            filter?: components["schemas"]["Filter"];
+            /** @description An attribute. Each of its values gets at most `group_size` hits. */
+            group_by?: string;
             /**
              * Format: uint32
              * @description 1 to 1000; 0 means 1.
              * @default 0
              */
             group_size?: number;
-            /**
-             * @description The id of a stored image, which is not among the hits.
-             * @default null
-             */
-            image_id?: string | null;
+            /** @description The id of a stored image, which is not among the hits. */
+            image_id?: string;
             /**
              * @description Returns the attributes of the hits.
              * @default false
@@ -2737,6 +2922,11 @@ export interface components {
              */
             include_hidden?: boolean;
             /**
+             * @description Returns the thumbnails of the hits.
+             * @default false
+             */
+            include_thumbnail?: boolean;
+            /**
              * Format: uint32
              * @description Number of hits: 1 to 1000; 0 means 10.
              * @default 0
@@ -2745,24 +2935,20 @@ export interface components {
             /**
              * Format: float
              * @description Leaves out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain.
-             * @default null
              */
-            min_relevance?: number | null;
+            min_relevance?: number;
             /**
              * Format: float
              * @description Leaves out hits with a lower score: -1 to 1.
-             * @default null
              */
-            min_score?: number | null;
-            /** @default null */
-            picture?: string | null;
+            min_score?: number;
+            /** @description The `next_page_token` of the previous page of the same query. Not in a batch. */
+            page_token?: string;
+            picture?: string;
             /** @description Up to 16 targets, which are added up by their weights. */
             terms?: components["schemas"]["Term"][];
-            /**
-             * @description Words that describe the images.
-             * @default null
-             */
-            text?: string | null;
+            /** @description Words that describe the images. */
+            text?: string;
             /**
              * @description Compares only whole images, even if the collection has regions.
              * @default false
@@ -2774,6 +2960,11 @@ export interface components {
             /** @description Empty after the last page. */
             next_page_token: string;
         };
+        /**
+         * @description The values of `reason` in a `Failure`. Later versions may add more.
+         * @enum {string}
+         */
+        Reason: "INVALID_ARGUMENT" | "INVALID_EMBEDDING" | "INVALID_PICTURE" | "UNSUPPORTED_PICTURE" | "PICTURE_TOO_LARGE" | "COLLECTION_NOT_FOUND" | "COLLECTION_EXISTS" | "COLLECTION_DELETING" | "QUOTA_EXCEEDED" | "COLLECTION_IN_USE" | "ALIAS_NOT_FOUND" | "IMAGE_NOT_FOUND" | "IMAGE_CHANGED" | "CONDITION_NOT_MET" | "IMAGE_HAS_PICTURE" | "FIELD_NOT_FOUND" | "FIELD_EXISTS" | "FIELD_IN_USE" | "SCHEMA_CHANGED" | "MODEL_NOT_FOUND" | "MODEL_EXISTS" | "MODEL_IN_USE" | "MODEL_NOT_READY" | "UNUSABLE_MODEL" | "SUBSCRIPTION_NOT_FOUND" | "SUBSCRIPTION_EXISTS" | "JOB_NOT_FOUND" | "JOB_ENDED" | "VECTOR_SPACE_MISMATCH" | "NOT_CALIBRATED" | "NO_ENCODER" | "NOT_LEADER" | "UNKNOWN_GROUP" | "SLOTS_MOVED" | "GROUP_UNAVAILABLE" | "PARTIAL_ANSWER" | "NODE_UNREACHABLE" | "CLUSTER_FORMING" | "WORKER_KILLED" | "SHUTTING_DOWN" | "UNAUTHENTICATED" | "PERMISSION_DENIED" | "OVERLOADED" | "INDEX_BEHIND" | "DISK_FULL" | "MEMORY_FULL" | "MESSAGE_TOO_LARGE" | "BACKUP_EXPIRED" | "OUTCOME_UNKNOWN" | "DEADLINE_EXCEEDED" | "WRONG_CLUSTER" | "NODE_NOT_FOUND" | "TOO_FEW_NODES" | "NODE_IN_USE" | "NODE_REMOVED" | "ADDRESS_IN_USE" | "MEMBERS_CHANGED" | "DATA_LOSS" | "INTERNAL";
         RecommendResponse: {
             /** @description Name of the field that was compared. */
             field: string;
@@ -2783,6 +2974,12 @@ export interface components {
             missing_counts?: {
                 [key: string]: number;
             };
+            /** @description See SearchResponse.mistyped_attributes. */
+            mistyped_attributes?: string[];
+            /** @description See SearchResponse.next_page_token. */
+            next_page_token: string;
+            /** @description See SearchResponse.truncated. */
+            truncated: boolean;
             /** @description See SearchResponse.unknown_attributes. */
             unknown_attributes?: string[];
             /** @description Likes and dislikes that were ignored: there is no such image, or it lacks the field. IMAGE_NOT_FOUND if no like is left. */
@@ -2791,7 +2988,7 @@ export interface components {
         /** @description How an image relates to another picture. Places are fractions of a picture's width and height, from its top left corner. */
         Relation: {
             /** @description With PART_OF: where the part lies in the whole. */
-            box?: components["schemas"]["BoundingBox"] | null;
+            box?: components["schemas"]["BoundingBox"];
             differences: components["schemas"]["Difference"][];
             /**
              * @description The image shows that it was made of the other picture: it has a caption or a border, or has lost colours, highlights or
@@ -2903,7 +3100,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Images keep where their pictures were taken: see Image.file_attributes.
              * @default false
@@ -2914,7 +3111,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -2940,7 +3137,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -2948,7 +3145,7 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
@@ -2996,10 +3193,11 @@ export interface components {
              */
             remaining_count: number;
             /** @description Covers all that the job has done so far. */
-            session_token?: string | null;
+            session_token?: string;
             /**
              * Format: uint64
              * @description Images that it cannot deal with, or only in part: see ListSkippedImages. For duplicates, also those of earlier jobs.
+             *     Those of an update are only counted.
              */
             skipped_count: number;
             state: components["schemas"]["JobState"];
@@ -3015,7 +3213,7 @@ export interface components {
             duplicates: components["schemas"]["Duplicate"][];
         };
         SearchResponse: {
-            coverage?: components["schemas"]["Coverage"] | null;
+            coverage?: components["schemas"]["Coverage"];
             /** @description Names of the fields that were compared. */
             fields: string[];
             /** @description Best first: the verified ones, then by score, then by id, unless the query has a diversity. */
@@ -3027,10 +3225,22 @@ export interface components {
             missing_counts?: {
                 [key: string]: number;
             };
-            timings?: components["schemas"]["SearchTimings"] | null;
+            /**
+             * @description Attributes that have a value of the filter, but as a number instead of a string or the other way round, as with "price = '8'".
+             *     Only set if no image satisfies the filter.
+             */
+            mistyped_attributes?: string[];
+            /**
+             * @description Empty if there are no more hits. A full page always has one, so the last page may be empty. It does not expire, any coordinator
+             *     takes it, and it grows by 8 characters for each hit, and for each value by which hits are grouped.
+             */
+            next_page_token: string;
+            timings?: components["schemas"]["SearchTimings"];
+            /** @description The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest. */
+            truncated: boolean;
             /** @description Attributes that the filter needs and that no image has: they are probably misspelt. Only set if no image satisfies it. */
             unknown_attributes?: string[];
-            /** @description Words of the query that the model does not know. They were ignored. */
+            /** @description Words of the query that the model does not know. They were ignored. If nothing else is left to search for, there are no hits. */
             unknown_words: string[];
         };
         /** @description Duration of each step, measured by the coordinator. */
@@ -3128,13 +3338,10 @@ export interface components {
         Subscription: {
             /** Format: date-time */
             create_time?: string;
-            /** @description Name of the field that is compared. */
+            /** @description Name of the field that is compared; empty for a filter alone. */
             field: string;
-            /**
-             * @description As it was given. Absent: all images.
-             * @example colour = 'red' and price < 10
-             */
-            filter?: string | null;
+            /** @description As it was given. Absent: all images. */
+            filter?: components["schemas"]["Filter"];
             image_id: string;
             /**
              * Format: float
@@ -3148,29 +3355,29 @@ export interface components {
              * @description Events are kept for this long, and deleted soon after.
              */
             retention?: number;
-            /** @description The words or the id that it looks for; both are empty for a picture or an embedding. */
+            /** @description The words or the id that it looks for; both are empty for a picture, an embedding, or a filter alone. */
             text: string;
         };
         /** @description One term of a query with several. */
         Term: {
-            box?: components["schemas"]["Box"] | null;
-            /** @default null */
-            embedding?: number[] | null;
-            /** @default null */
-            image_id?: string | null;
-            /** @default null */
-            picture?: string | null;
-            /** @default null */
-            text?: string | null;
+            box?: components["schemas"]["Box"];
+            embedding?: number[];
+            image_id?: string;
+            picture?: string;
+            text?: string;
             /**
              * Format: float
              * @description -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
-             * @default null
              */
-            weight?: number | null;
+            weight?: number;
         };
         UndrainNodeResponse: {
             node_id: string;
+        };
+        UpdateAttributesResponse: {
+            /** @description In the order of the request. Each has the effect REPLACED or UNCHANGED, or an error. */
+            results: components["schemas"]["PutResult"][];
+            session_token?: string;
         };
         /** @description A named set of images. */
         UpdateCollectionResponse: {
@@ -3208,7 +3415,7 @@ export interface components {
              * Format: uint64
              * @description Number of images in all shard groups. Only present if one collection is read.
              */
-            image_count?: number | null;
+            image_count?: number;
             /**
              * @description Images keep where their pictures were taken: see Image.file_attributes.
              * @default false
@@ -3219,7 +3426,7 @@ export interface components {
              * @description Approximate memory of its indexes, ids and attributes in all shard groups; each replica takes as much. Present with
              *     image_count.
              */
-            memory_bytes?: number | null;
+            memory_bytes?: number;
             /**
              * @description 1 to 64 of a-z, 0-9, '-', '_'; begins with a letter or digit.
              * @default
@@ -3245,7 +3452,7 @@ export interface components {
              * Format: uint64
              * @description Size of all thumbnails; each replica stores as much. Present with image_count.
              */
-            thumbnail_bytes?: number | null;
+            thumbnail_bytes?: number;
             /**
              * Format: uint64
              * @description Never reused, not even after the collection is deleted.
@@ -3253,12 +3460,26 @@ export interface components {
              */
             uid?: number;
             /** @description That of the default field. */
-            vector_space?: components["schemas"]["VectorSpace"] | null;
+            vector_space?: components["schemas"]["VectorSpace"];
             /**
              * @description Its images have no thumbnails.
              * @default false
              */
             without_thumbnails?: boolean;
+        };
+        UpdateMatchingImagesResponse: {
+            /**
+             * Format: uint64
+             * @description Collection.uid of the collection that the call was about.
+             */
+            collection_uid: number;
+            /**
+             * @description Its done_count is the number of images that it has changed, and its skipped_count of those whose attributes would have
+             *     exceeded a limit. Unless it is done, follow it with GetJob.
+             */
+            job?: components["schemas"]["Job"];
+            /** @description See ListImagesResponse.unknown_attributes. */
+            unknown_attributes?: string[];
         };
         UploadModelFileResponse: {
             /**
@@ -3270,10 +3491,7 @@ export interface components {
         ValueCount: {
             /** Format: uint64 */
             image_count: number;
-            value?: (string | number | boolean | string[] | {
-                /** Format: date-time */
-                time: string;
-            }) | null;
+            value?: components["schemas"]["AttributeValue"];
         };
         /** @description What makes embeddings comparable: model, preprocessing and dimension. */
         VectorSpace: {
@@ -3297,7 +3515,7 @@ export interface components {
              * Format: float
              * @description 0.001 to 100. Absent: 1.
              */
-            weight?: number | null;
+            weight?: number;
         };
     };
     responses: never;
@@ -3817,11 +4035,8 @@ export interface operations {
                      * @default
                      */
                     tenant?: string;
-                    /**
-                     * @description Short for one entry of fields with this vector space.
-                     * @default null
-                     */
-                    vector_space?: components["schemas"]["VectorSpace"] | null;
+                    /** @description Short for one entry of fields with this vector space. */
+                    vector_space?: components["schemas"]["VectorSpace"];
                     /**
                      * @description By default a thumbnail of each picture is kept, of about 14 KB.
                      * @default false
@@ -3898,31 +4113,19 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /**
-                     * @description See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged.
-                     * @default null
-                     */
-                    default_field?: string | null;
-                    /**
-                     * @description See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged.
-                     * @default null
-                     */
-                    expiry_attribute?: string | null;
+                    /** @description See Collection.default_field. The field may still be backfilling: searches then miss images. Absent: unchanged. */
+                    default_field?: string;
+                    /** @description See Collection.expiry_attribute. Empty: images no longer expire. Absent: unchanged. */
+                    expiry_attribute?: string;
                     /**
                      * @description Turns Collection.keep_gps on, for good. Stored images get their places when they are put with NewImage.reencode.
                      * @default false
                      */
                     keep_gps?: boolean;
-                    /**
-                     * @description See CreateCollectionRequest.picture_url. Absent: unchanged.
-                     * @default null
-                     */
-                    picture_url?: string | null;
-                    /**
-                     * @description Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged.
-                     * @default null
-                     */
-                    tenant?: string | null;
+                    /** @description See CreateCollectionRequest.picture_url. Absent: unchanged. */
+                    picture_url?: string;
+                    /** @description Hands the collection to another tenant, which only an admin of all collections may do. Absent: unchanged. */
+                    tenant?: string;
                 };
             };
         };
@@ -4095,6 +4298,59 @@ export interface operations {
             };
         };
     };
+    CountImagesByBody: {
+        parameters: {
+            query?: {
+                consistency?: components["schemas"]["Consistency"];
+            };
+            header?: {
+                "omma-session-token"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * @description Also count the images for each value of these attributes: up to 16.
+                     * @default []
+                     */
+                    attributes?: string[];
+                    /** @description Absent: all images. */
+                    filter?: components["schemas"]["Filter"];
+                    /**
+                     * Format: uint32
+                     * @description Most values per attribute, most frequent first: 1 to 1000; 0 means 100.
+                     * @default 0
+                     */
+                    max_values?: number;
+                };
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["CountImagesResponse"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     DeleteImages: {
         parameters: {
             query?: never;
@@ -4177,12 +4433,8 @@ export interface operations {
                      * @default 0
                      */
                     collection_uid?: number;
-                    /**
-                     * @description Required. Images that change during the call and no longer satisfy the filter are kept.
-                     * @default null
-                     * @example colour = 'red' and price < 10
-                     */
-                    filter?: string | null;
+                    /** @description Required. Images that change during the call and no longer satisfy the filter are kept. */
+                    filter?: components["schemas"]["Filter"];
                 };
             };
         };
@@ -4411,6 +4663,49 @@ export interface operations {
             };
         };
     };
+    Embed: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * @description The field whose embeddings these are to be compared with. Empty: that of the model which a search for all of the inputs would use.
+                     * @default
+                     */
+                    field?: string;
+                    /** @description 1 to 64. */
+                    inputs?: components["schemas"]["EmbedInput"][];
+                };
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EmbedResponse"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     AddField: {
         parameters: {
             query?: never;
@@ -4425,8 +4720,7 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /** @default null */
-                    field?: components["schemas"]["Field"] | null;
+                    field?: components["schemas"]["Field"];
                 };
             };
         };
@@ -4769,6 +5063,45 @@ export interface operations {
             };
         };
     };
+    UpdateImage: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+                "If-Match"?: string;
+            };
+            path: {
+                collection: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["AttributeUpdate"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PutImageResponse"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     GetThumbnail: {
         parameters: {
             query?: {
@@ -4914,6 +5247,45 @@ export interface operations {
             };
         };
     };
+    ListImagesByBody: {
+        parameters: {
+            query?: {
+                consistency?: components["schemas"]["Consistency"];
+            };
+            header?: {
+                "omma-session-token"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["ListQuery"];
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListImagesResponse"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
     Recommend: {
         parameters: {
             query?: {
@@ -4931,7 +5303,12 @@ export interface operations {
             content: {
                 "application/json": {
                     /**
-                     * @description See Query.collapse_duplicates. It applies within each interest.
+                     * @description See SearchRequest.attribute_names.
+                     * @default []
+                     */
+                    attribute_names?: string[];
+                    /**
+                     * @description See Query.collapse_duplicates.
                      * @default false
                      */
                     collapse_duplicates?: boolean;
@@ -4943,21 +5320,18 @@ export interface operations {
                     /**
                      * Format: float
                      * @description See Query.diversity. It applies within each interest.
-                     * @default null
                      */
-                    diversity?: number | null;
+                    diversity?: number;
                     /**
                      * @description The field to compare. Empty: the collection's default field.
                      * @default
                      */
                     field?: string;
-                    /**
-                     * @default null
-                     * @example colour = 'red' and price < 10
-                     */
-                    filter?: string | null;
+                    filter?: components["schemas"]["Filter"];
                     /** @default false */
                     include_attributes?: boolean;
+                    /** @default false */
+                    include_thumbnail?: boolean;
                     /**
                      * Format: uint32
                      * @description See Query.k.
@@ -4969,6 +5343,11 @@ export interface operations {
                      * @default []
                      */
                     likes?: string[];
+                    /**
+                     * @description See SearchRequest.page_token. The likes and dislikes may change from page to page.
+                     * @default
+                     */
+                    page_token?: string;
                 };
             };
         };
@@ -5007,11 +5386,8 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /**
-                     * @description With the weights of its projections: see GetProjection. The cluster must have the models of its fields.
-                     * @default null
-                     */
-                    metadata?: components["schemas"]["BackupMetadata"] | null;
+                    /** @description With the weights of its projections: see GetProjection. The cluster must have the models of its fields. */
+                    metadata?: components["schemas"]["BackupMetadata"];
                 };
             };
         };
@@ -5090,7 +5466,8 @@ export interface operations {
             query?: {
                 accuracy?: number;
                 allow_partial?: boolean;
-                box?: components["schemas"]["Box"];
+                attribute_names?: string[];
+                box?: string;
                 collapse_duplicates?: boolean;
                 consistency?: components["schemas"]["Consistency"];
                 diversity?: number;
@@ -5101,9 +5478,11 @@ export interface operations {
                 image_id?: string;
                 include_attributes?: boolean;
                 include_hidden?: boolean;
+                include_thumbnail?: boolean;
                 k?: number;
                 min_relevance?: number;
                 min_score?: number;
+                page_token?: string;
                 text?: string;
                 without_regions?: boolean;
             };
@@ -5142,7 +5521,8 @@ export interface operations {
             query?: {
                 accuracy?: number;
                 allow_partial?: boolean;
-                box?: components["schemas"]["Box"];
+                attribute_names?: string[];
+                box?: string;
                 collapse_duplicates?: boolean;
                 consistency?: components["schemas"]["Consistency"];
                 diversity?: number;
@@ -5153,9 +5533,11 @@ export interface operations {
                 image_id?: string;
                 include_attributes?: boolean;
                 include_hidden?: boolean;
+                include_thumbnail?: boolean;
                 k?: number;
                 min_relevance?: number;
                 min_score?: number;
+                page_token?: string;
                 text?: string;
                 without_regions?: boolean;
             };
@@ -5240,7 +5622,9 @@ export interface operations {
     };
     ListSubscriptions: {
         parameters: {
-            query?: never;
+            query?: {
+                page_token?: string;
+            };
             header?: never;
             path: {
                 collection: string;
@@ -5284,46 +5668,33 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /**
-                     * @description See Query.box.
-                     * @default null
-                     */
-                    box?: components["schemas"]["BoundingBox"] | null;
-                    /** @default null */
-                    embedding?: number[] | null;
+                    /** @description See Query.box. */
+                    box?: components["schemas"]["BoundingBox"];
+                    embedding?: number[];
                     /**
                      * @description The field to compare; not one in the background. Empty: as for a search.
                      * @default
                      */
                     field?: string;
-                    /**
-                     * @description Up to 4 KiB.
-                     * @default null
-                     * @example colour = 'red' and price < 10
-                     */
-                    filter?: string | null;
+                    /** @description Up to 4 KiB. */
+                    filter?: components["schemas"]["Filter"];
                     /** @default  */
                     image_id?: string;
-                    /**
-                     * Format: float
-                     * @default null
-                     */
-                    min_relevance?: number | null;
+                    /** Format: float */
+                    min_relevance?: number;
                     /**
                      * Format: float
                      * @description See Query.min_score and Query.min_relevance. Without both, the least relevance is 0.5: images that really match.
-                     * @default null
                      */
-                    min_score?: number | null;
+                    min_score?: number;
                     /**
-                     * @description What to look for: exactly one of these four. See Query. Colours among the words are a condition.
+                     * @description What to look for: one of these four, or none if the filter alone decides. See Query. Colours among the words are a condition.
                      * @default
                      */
                     picture?: string;
                     /**
                      * Format: double
                      * @description 1 second to 90 days. Absent: 7 days.
-                     * @default null
                      */
                     retention?: number;
                     /** @default  */
@@ -5390,6 +5761,7 @@ export interface operations {
         parameters: {
             query?: {
                 cursor?: string;
+                include_attributes?: boolean;
                 only_new?: boolean;
                 page_size?: number;
                 wait?: number;
@@ -5427,6 +5799,7 @@ export interface operations {
         parameters: {
             query?: {
                 cursor?: string;
+                include_attributes?: boolean;
                 only_new?: boolean;
             };
             header?: never;
@@ -5445,6 +5818,120 @@ export interface operations {
                 };
                 content: {
                     "text/event-stream": components["schemas"]["Event"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    UpdateAttributes: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * Format: uint64
+                     * @description See IngestImagesRequest.collection_uid.
+                     * @default 0
+                     */
+                    collection_uid?: number;
+                    /** @description 1 to 1000 updates with different ids. Their conditions may have 256 KiB in total. */
+                    updates?: components["schemas"]["AttributeUpdate"][];
+                };
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UpdateAttributesResponse"];
+                };
+            };
+            /** @description Why not. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Error"];
+                };
+            };
+        };
+    };
+    UpdateMatchingImages: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string;
+            };
+            path: {
+                collection: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /**
+                     * @description Updates all images. There must be no filter.
+                     * @default false
+                     */
+                    all_images?: boolean;
+                    /**
+                     * @description See DeleteMatchingImagesRequest.allow_unknown_attributes.
+                     * @default false
+                     */
+                    allow_unknown_attributes?: boolean;
+                    /**
+                     * Format: uint64
+                     * @description See IngestImagesRequest.collection_uid.
+                     * @default 0
+                     */
+                    collection_uid?: number;
+                    /**
+                     * @description Required, unless all_images is set. An image is only updated if it satisfies the filter at that moment. Images that are
+                     *     written while the job runs may or may not be updated.
+                     */
+                    filter?: components["schemas"]["Filter"];
+                    /** @default [] */
+                    remove?: string[];
+                    /**
+                     * @description See AttributeUpdate.set and AttributeUpdate.remove.
+                     * @default {}
+                     */
+                    set?: {
+                        [key: string]: components["schemas"]["AttributeValue"];
+                    };
+                };
+            };
+        };
+        responses: {
+            /** @description Done. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UpdateMatchingImagesResponse"];
                 };
             };
             /** @description Why not. */
