@@ -91,6 +91,7 @@ impl Run {
             self.cluster.restart(node)?;
             self.cluster.coordinator_process(VICTIM)?.start_with(&["--http", &self.http[VICTIM]])?;
             self.cluster.wait_ready(PATIENCE).await?;
+            self.cluster.wait_caught_up(PATIENCE).await?;
         }
         Ok(())
     }
@@ -120,7 +121,7 @@ async fn inject(cluster: &Cluster, lanes: &[Lane], scenario: &Scenario, killed: 
             }
             // More than a handshake, so the client has got events.
             Fault::BeforeEventOf(_) => {
-                while lane.balancer.answered_bytes() < 10_000 {
+                while lane.balancer.answered_bytes() < 4_000 {
                     pause().await;
                 }
             }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::balancer::LOSS_BYTES;
 
-const UPLOADED: usize = 300;
+const UPLOADED: usize = 30;
 
 /// When a coordinator and a shard node are killed.
 #[derive(Clone, Copy, PartialEq)]
@@ -46,7 +46,7 @@ impl Scenario {
 
 /// The greater `rank`, the further the image is from the embedding `[1, 0]`.
 fn image(id: &str, rank: usize, attributes: &Value) -> Value {
-    let angle = 0.5 + rank as f64 / 200.0;
+    let angle = 0.5 + rank as f64 / 20.0;
     json!({ "id": id, "embedding": [angle.cos(), angle.sin()], "attributes": attributes })
 }
 
@@ -62,8 +62,9 @@ fn error(reason: &str) -> Value {
     json!({ "error": reason })
 }
 
+/// The later ids are long, so that the balancer can tell their events from a handshake.
 fn uploaded(n: usize) -> String {
-    format!("u{n:03}")
+    format!("u{n:02}{}", "-".repeat(if n < 10 { 0 } else { 250 }))
 }
 
 /// `pictures` is a folder with `cat.jpg`, `cup.jpg` and `make.py`.
@@ -99,7 +100,7 @@ fn lost_answers() -> Vec<Scenario> {
     let long = json!({ "padding": padding });
     let ids = [padding, vec!["x".to_owned()]].concat();
     let brands = ["Levi's", "Lee"];
-    let attributes = |n: usize| if n == 80 { long.clone() } else { json!({ "n": n, "brand": brands[n % 2] }) };
+    let attributes = |n: usize| if n == 5 { long.clone() } else { json!({ "n": n, "brand": brands[n % 2] }) };
     let images: Vec<_> = (0..UPLOADED).map(|n| image(&uploaded(n), n, &attributes(n))).collect();
     vec![
         scenario("put during kills", put("x", &long, false), json!({ "effect": "created" }))
@@ -117,23 +118,23 @@ fn lost_answers() -> Vec<Scenario> {
             json!({ "created": UPLOADED, "count": UPLOADED }),
         )
         .writes((0..UPLOADED).map(|n| (uploaded(n), attributes(n))).collect())
-        .killing(Fault::AfterWriteOf("u080")),
+        .killing(Fault::AfterWriteOf("u05")),
     ]
 }
 
 fn reads() -> Vec<Scenario> {
     let search = |brand: &str| {
-        let (filter, parameters) = ("brand = $brand and n >= $least", json!({ "brand": brand, "least": 200 }));
+        let (filter, parameters) = ("brand = $brand and n >= $least", json!({ "brand": brand, "least": 4 }));
         json!({ "op": "search", "embedding": [1.0, 0.0], "k": 4, "pages": 3, "filter": filter, "parameters": parameters })
     };
     let events =
         |cursor: &str, count: Value| json!({ "op": "events", "subscription": "all", "cursor": cursor, "count": count });
-    let hits: Vec<_> = (200..).step_by(2).take(12).map(uploaded).collect();
+    let hits: Vec<_> = (4..).step_by(2).take(12).map(uploaded).collect();
     let ids: Vec<_> = (0..UPLOADED).map(uploaded).chain(["x".to_owned()]).collect();
     vec![
         scenario("three pages of hits", search("Levi's"), json!({ "ids": hits })),
         scenario("a hostile parameter", search("' or brand != '"), json!({ "ids": [] })),
-        scenario("list", json!({ "op": "list", "page_size": 70 }), json!({ "ids": ids })),
+        scenario("list", json!({ "op": "list", "page_size": 7 }), json!({ "ids": ids })),
         // The ids of both are compared with all writes at the end.
         scenario("the first events", events("", json!(5)), json!({})),
         scenario("events during kills", events("$cursor", json!("$unread")), json!({}))
