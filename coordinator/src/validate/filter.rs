@@ -193,6 +193,18 @@ fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
     validate::at_most(field, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
     let listed = filter.list_parameters.values().map(|list| list.values.len()).sum();
     validate::at_most(field, ["has", "values in its parameters"], listed, "filter values", MAX_FILTER_VALUES)?;
+    if let Some(Condition::Text(text)) = &filter.condition {
+        // `brand != '$brand'` would hold for all images.
+        let mut quoted = text.split(['\'', '"']).skip(1).filter_map(|part| part.strip_prefix('$'));
+        if let Some(name) =
+            quoted.find(|name| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name))
+        {
+            return Err(ApiError::field(
+                field,
+                format!("has quotation marks around the parameter ${name:.40}: remove them"),
+            ));
+        }
+    }
     match filter.condition {
         Some(Condition::Text(_)) => Ok(()),
         _ if count == 0 => Ok(()),
