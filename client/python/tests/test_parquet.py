@@ -95,7 +95,8 @@ def test_pictures_in_several_files(db: omma.Client, photos: omma.Collection, fol
     assert {image.id for image in photos.list()} == {f"{a}#0", f"{b}#0", first, second}
     assert photos.ingest([b, a]).unchanged == 3
 
-    photos.to_parquet(a)
+    with pytest.warns(UserWarning, match="the file lacks .*regions"):
+        photos.to_parquet(a)
     assert "embeddings" not in pq.read_schema(a).names, "regions are left out"
     copy = db.collection("parquet-pictures", create=True)
     assert copy.ingest(a).created == copy.count("width > 0") == 4
@@ -106,7 +107,7 @@ def test_pictures_in_several_files(db: omma.Client, photos: omma.Collection, fol
 
 def test_round_trip(db: omma.Client, vectors: omma.Collection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_export, "_GROUP_BYTES", 1)
-    monkeypatch.setattr("omma._sync._collection._MAX_PAGE_SIZE", 250)
+    monkeypatch.setattr("omma._sync._calls.MAX_PAGE_SIZE", 250)
     copy, path = db.collection("parquet-copy", create=True, dimension=2), tmp_path / "all.parquet"
     for collection in (vectors, copy):
         collection.add_field("mine", 3)

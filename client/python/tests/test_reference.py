@@ -39,5 +39,5 @@ def test_each_class_of_errors_lists_its_reasons() -> None:
 @pytest.mark.parametrize("module", [errors, results])
 def test_the_reference_has_all_classes_and_no_helpers(module: ModuleType) -> None:
     own = {name for name, value in inspect.getmembers(module, inspect.isclass) if value.__module__ == module.__name__}
-    assert own <= {*module.__all__}
+    assert {name for name in own if not name.startswith("_")} <= {*module.__all__}
     assert not [name for name in module.__all__ if inspect.isfunction(getattr(module, name)) or name.isupper()]
