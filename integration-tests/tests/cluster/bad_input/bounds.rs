@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes};
-use omma_common::limits::{MAX_LABELS, MAX_MODEL_PART_BYTES};
+use omma_common::limits::{MAX_FILTER_BYTES, MAX_FILTER_VALUES, MAX_LABELS, MAX_MODEL_PART_BYTES};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::{RpcStatus, v1 as pb};
 use prost::Message;
@@ -29,7 +29,10 @@ const LARGE_FIELDS: [&str; 4] =
 
 fn too_many(field: &FieldDescriptor, usually: usize, within: &[&str]) -> usize {
     match field.full_name() {
-        _ if within.contains(&"Filter") => return 6 * usually,
+        _ if usually == BYTES && within.contains(&"Filter") => return MAX_FILTER_BYTES,
+        "omma.v1.InCondition.values" | "omma.v1.IdCondition.ids" | "omma.v1.ValueList.values" => {
+            return MAX_FILTER_VALUES + 1;
+        }
         "omma.v1.SearchRequest.page_token" | "omma.v1.RecommendRequest.page_token" => return 3 * usually,
         "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
         "omma.v1.Projection.weights" => return 17 << 20,
@@ -107,7 +110,7 @@ fn nested(kind: &MessageDescriptor, field: &str) -> Value {
 fn valid(kind: &Kind) -> Value {
     match kind {
         Kind::Message(kind) => Value::Message(sample(kind)),
-        Kind::String => Value::String("a string of some length".to_owned()),
+        Kind::String => Value::String("a string of some length".repeat(5)),
         Kind::Uint32 => Value::U32(1),
         other => other.default_value(),
     }

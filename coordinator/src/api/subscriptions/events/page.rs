@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
+use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::image::timestamp;
 use omma_proto::internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent};
 use omma_proto::v1 as pb;
@@ -17,6 +18,9 @@ use crate::validate;
 
 /// Longest cursor. It has about 14 bytes for each origin.
 const MAX_CURSOR_BYTES: usize = 16 << 10;
+/// Most bytes of an event without its attributes and its cursor, and of each origin in that.
+const EVENT_BYTES: usize = 512;
+const ORIGIN_BYTES: usize = 26;
 
 /// Where a reader begins.
 #[derive(Debug)]
@@ -68,6 +72,8 @@ pub(super) fn merge(
     let oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut().filter(|log| !log.is_empty()).min_by_key(|log| log[0].put_micros)?.pop_front()
     };
+    // Each event has a cursor, which is long in a cluster of hundreds of groups.
+    let count = count.min(MAX_PAGE_BYTES / (EVENT_BYTES + ORIGIN_BYTES * cursor.keys.len()));
     for StoredEvent { place, image_id, score, r#box, put_micros, .. } in
         std::iter::from_fn(|| oldest(&mut logs)).take(count)
     {
@@ -113,6 +119,14 @@ mod tests {
             page.missed,
             Start::After(next),
         )
+    }
+
+    #[test]
+    fn a_page_of_a_very_large_cluster_fits_into_an_answer() {
+        let answers = (1..=400).map(|group| answer(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])])).collect();
+        let (page, _) = merge(&Start::Oldest, EventCursor::default(), answers, 1000);
+        assert!(page.events.len() > 100 && page.encoded_len() < 4 << 20);
+        assert_eq!(page.cursor, page.events.last().unwrap().cursor);
     }
 
     #[test]
