@@ -18,10 +18,13 @@ use serde_json::{Value, json};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Routes that only read, although their method is not GET.
-const READS: [&str; 6] = [
+const READS: [&str; 9] = [
     "POST /v1/collections/{collection}/backup",
     "POST /v1/collections/{collection}/duplicates/search",
+    "POST /v1/collections/{collection}/count",
+    "POST /v1/collections/{collection}/embed",
     "POST /v1/collections/{collection}/get",
+    "POST /v1/collections/{collection}/list",
     "POST /v1/collections/{collection}/recommend",
     "POST /v1/collections/{collection}/search",
     "POST /v1/collections/{collection}/search/batch",

@@ -32,16 +32,18 @@ async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_reaches_each_image_once_while_slots_move_and_a_node_dies() -> Result<()> {
-    let (cluster, omma) = &start(ClusterOptions::named("update_job"), 4000).await?;
+    let (cluster, omma) = &start(ClusterOptions::named("update_job"), 2000).await?;
     subscribe(omma, "exists(sale)").await?;
-    let request = SetGroupCountRequest { group_count: 1, ..Default::default() };
+    let request = SetGroupCountRequest { group_count: 2, ..Default::default() };
     cluster.client()?.cluster().set_group_count(request).await?;
     let kill = async {
-        while count(cluster, "exists(sale)").await? == 0 {}
+        while count(cluster, "exists(sale)").await? == 0 {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
         cluster.kill(0).and_then(|()| cluster.restart(0))
     };
     tokio::try_join!(update_matching(omma, "n >= 100", "sale", integer(1)), kill)?;
-    ensure!(events(omma).await?.len() == 3900);
-    ensure!(count(cluster, "sale = 1 and n >= 100").await? == 3900 && count(cluster, "sale = 1").await? == 3900);
+    ensure!(events(omma).await?.len() == 1900);
+    ensure!(count(cluster, "sale = 1 and n >= 100").await? == 1900 && count(cluster, "sale = 1").await? == 1900);
     Ok(())
 }

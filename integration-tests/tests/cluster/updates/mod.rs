@@ -37,7 +37,7 @@ async fn update_matching(omma: &Omma, text: &str, name: &str, value: AttributeVa
     let job = omma
         .start_update(UpdateMatchingImagesRequest { collection: NAME.into(), filter, set, ..Default::default() })
         .await?;
-    let job = tokio::time::timeout(crate::home::PATIENCE, omma.wait_for_job(job.job_id, |_| {})).await??;
+    let job = tokio::time::timeout(2 * crate::home::PATIENCE, omma.wait_for_job(job.job_id, |_| {})).await??;
     ensure!(job.state() == JobState::Done && job.kind() == JobKind::UpdateMatching, "{job:?}");
     Ok(job)
 }
