@@ -8,7 +8,7 @@ ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 SUMMARY = DOCS / "SUMMARY.md"
 # The file that a link or a picture names, without its fragment.
-LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+")
+LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)#\s]+(?=[)#])")
 BLOCK = re.compile(r"^(?:<!-- test: ([^\n]+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
