@@ -27,6 +27,11 @@ pub(super) fn document(routes: &[Route]) -> Value {
     }
     let mut schemas = generator.take_definitions(true);
     schemas.values_mut().for_each(join_values);
+    // Generators only resolve a recursion that passes through a named object.
+    if let Some(object) = schemas.get_mut("Filter").and_then(|filter| filter.pointer_mut("/anyOf/1")) {
+        let object = std::mem::replace(object, json!({ "$ref": "#/components/schemas/FilterObject" }));
+        schemas.insert("FilterObject".into(), object);
+    }
     // `Failure` does not refer to it, because generated clients would refuse the reasons of a newer server.
     let reasons: Vec<_> = Reason::ALL.iter().map(|reason| reason.name()).collect();
     let description = "The values of `reason` in a `Failure`. Later versions may add more.";
