@@ -1913,7 +1913,8 @@ export interface components {
          */
         FieldState: "unspecified" | "ready" | "backfilling";
         /** @description A text, or an object with one of text, ids, all_of, any_of and not. Parameters are for each $name of its text. */
-        Filter: string | {
+        Filter: string | components["schemas"]["FilterObject"];
+        FilterObject: {
             all_of?: components["schemas"]["Filter"][];
             any_of?: components["schemas"]["Filter"][];
             ids?: string[];
