@@ -10,7 +10,7 @@ use omma_integration_tests::client::vector_image;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
-use omma_proto::v1::{GetClusterStatusResponse, NewImage, PutEffect, UpdateMatchingImagesRequest};
+use omma_proto::v1::{NewImage, PutEffect, UpdateMatchingImagesRequest};
 
 const IMAGES: usize = 100_000;
 /// That of CLIP. The built-in model has 1,280, which cost more to store.
@@ -65,11 +65,11 @@ async fn cost(cluster: &Cluster, name: &str, work: impl Future<Output = Result<(
     let (before, begun) = (cpu().await?, Instant::now());
     work.await?;
     let (seconds, acknowledged) = (begun.elapsed().as_secs_f64(), cpu().await? - before);
-    let is_indexed = async |_: &Cluster, status: GetClusterStatusResponse| {
-        ensure!(status.groups.iter().flat_map(|group| &group.replicas).all(|replica| replica.unindexed_count == 0));
-        Ok(())
-    };
-    cluster.wait_until("indexed", PATIENCE, is_indexed).await?;
+    while metric(cluster, "omma_index_unindexed_images").await? > 0.0 {
+        ensure!(begun.elapsed() < PATIENCE, "the images are not indexed");
+        // Asking more often would add to the cost.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
     let indexed = cpu().await? - before;
     note!("| {name} | {seconds:.1} | {acknowledged:.1} | {indexed:.1} |");
     Ok(indexed)

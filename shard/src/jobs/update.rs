@@ -2,7 +2,7 @@
 //! since it was found is only updated if it still satisfies it.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{GroupRequestHeader, MatchingUpdate, PutRecord, Pu
 use omma_proto::v1::PutEffect;
 use prost::Message;
 
-use super::{PROPOSAL_TIMEOUT, STEP_TIME, Step};
+use super::{STEP_TIME, Step};
 use crate::node::blocking;
 use crate::node::propose::put_of;
 use crate::node::put::Put;
@@ -19,6 +19,8 @@ use crate::node::put::Put;
 const MAX_IMAGES: usize = 512;
 /// About the most bytes of attributes that it writes.
 const MAX_BYTES: usize = 2 << 20;
+/// Time limit for it. One that is given up is applied all the same, is not counted, and is then done again.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Step<'_> {
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
@@ -61,7 +63,7 @@ impl Step<'_> {
 
     /// Returns how many of the first records are dealt with.
     async fn propose_updates(&mut self, put: Put<'_>) -> Result<usize, ApiError> {
-        let (outcome, index) = self.node.propose_put(self.shard, put, Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        let (outcome, index) = self.node.propose_put(self.shard, put, Deadline::after(TIMEOUT)).await?;
         let skipped = outcome.remarks.values().filter(|remark| remark.problem() != RecordProblem::ConditionNotMet);
         self.part.applied_index = index;
         self.part.skipped_count += skipped.count() as u64;
