@@ -117,11 +117,15 @@ impl Gateway {
             whole = self.limits.compute(client, move || gzip::inflate(&whole, Vec::new())).await??.into();
         }
         let bytes = whole.len();
-        match boundary {
-            Some(boundary) => request.form = Some(Form::parse(whole, boundary).await?),
-            None => request.body = whole,
-        }
-        self.parse(client, bytes, move || (make(&request), memory)).await?.0
+        let parse = move || {
+            let _memory = memory;
+            match boundary {
+                Some(boundary) => request.form = Some(Form::parse(whole, boundary)?),
+                None => request.body = whole,
+            }
+            make(&request)
+        };
+        self.parse(client, bytes, parse).await?
     }
 
     /// Makes an RPC with a stream of messages in both directions. `messages` is polled only after the caller has been

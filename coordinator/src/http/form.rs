@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use axum::http::{HeaderMap, header};
 use bytes::Bytes;
-use futures::stream;
+use futures::{FutureExt, stream};
 use multer::{Field, Multipart};
 use omma_common::error::ApiError;
 use omma_common::limits::{MAX_ATTRIBUTES, MAX_PUT_IMAGES};
@@ -42,7 +42,12 @@ pub(super) fn boundary(headers: &HeaderMap) -> Result<Option<String>, ApiError> 
 }
 
 impl Form {
-    pub(super) async fn parse(body: Bytes, boundary: String) -> Result<Self, ApiError> {
+    pub(super) fn parse(body: Bytes, boundary: String) -> Result<Self, ApiError> {
+        // The body is in memory, so nothing waits.
+        Self::read(body, boundary).now_or_never().unwrap_or_else(|| Err(unreadable("it is incomplete")))
+    }
+
+    async fn read(body: Bytes, boundary: String) -> Result<Self, ApiError> {
         let mut fields = Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
         let mut form = Self::default();
         while let Some(field) = fields.next_field().await.map_err(unreadable)? {
@@ -91,30 +96,30 @@ mod tests {
         format!("--x\r\nContent-Disposition: form-data; {head}\r\n\r\n{data}\r\n")
     }
 
-    async fn parse(text: String) -> Result<Form, ApiError> {
-        Form::parse(text.into(), "x".into()).await
+    fn parse(text: String) -> Result<Form, ApiError> {
+        Form::parse(text.into(), "x".into())
     }
 
-    #[tokio::test]
-    async fn files_and_texts_are_told_apart() {
+    #[test]
+    fn files_and_texts_are_told_apart() {
         let text = [
             field(r#"name="price""#, "5"),
             field(r#"name="picture"; filename="a/b #1.jpg""#, "\u{1}\r\n--\u{2}"),
             field(r#"name="picture""#, "three"),
         ];
-        let form = parse(text.concat() + "--x--\r\n").await.unwrap();
+        let form = parse(text.concat() + "--x--\r\n").unwrap();
         assert_eq!(form.texts, [("price".to_owned(), "5".to_owned())]);
         let files: Vec<_> = form.files.iter().map(|file| (file.name.as_str(), &file.data[..])).collect();
         assert_eq!(files, [("a/b #1.jpg", &b"\x01\r\n--\x02"[..]), ("picture", b"three")]);
         assert!(form.only_picture().unwrap_err().to_string().contains("one file"));
     }
 
-    #[tokio::test]
-    async fn damaged_and_endless_forms_are_refused() {
-        assert!(parse(field(r#"name="picture""#, "cut off")).await.is_err());
-        assert!(parse("nothing".to_owned()).await.is_err());
+    #[test]
+    fn damaged_and_endless_forms_are_refused() {
+        assert!(parse(field(r#"name="picture""#, "cut off")).is_err());
+        assert!(parse("nothing".to_owned()).is_err());
         let many = field(r#"name="a""#, "").repeat(MAX_FIELDS + 1) + "--x--\r\n";
-        assert!(parse(many).await.unwrap_err().to_string().contains("more than"));
+        assert!(parse(many).unwrap_err().to_string().contains("more than"));
         let headers = |kind: &'static str| HeaderMap::from_iter([(header::CONTENT_TYPE, kind.parse().unwrap())]);
         assert_eq!(boundary(&headers("multipart/form-data; boundary=x")).unwrap().as_deref(), Some("x"));
         assert_eq!(boundary(&headers("image/jpeg")).unwrap(), None);
