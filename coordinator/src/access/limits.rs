@@ -105,13 +105,20 @@ struct Reserved {
     guard: QuotaGuard,
     /// Bytes of the largest message so far. A stream's read buffer stays that large.
     message: usize,
+    /// See [`RequestMemory::reserve_part`].
+    uncounted: usize,
     /// For the fields of its message, until the handler has ended.
     fields: Option<OwnedSemaphorePermit>,
 }
 
 impl RequestMemory {
     pub(crate) fn new(limits: &ClientLimits, client: ClientId) -> Self {
-        Self(Arc::new(Mutex::new(Reserved { guard: limits.memory.guard(client.0), message: 0, fields: None })))
+        Self(Arc::new(Mutex::new(Reserved {
+            guard: limits.memory.guard(client.0),
+            message: 0,
+            uncounted: 0,
+            fields: None,
+        })))
     }
 
     /// Reserves `bytes` more.
@@ -124,6 +131,15 @@ impl RequestMemory {
             return Ok(());
         }
         Err(out_of_memory(reserved.guard.total()))
+    }
+
+    /// The same for one of many parts, which count together however small each is.
+    pub(crate) fn reserve_part(&self, bytes: usize) -> Result<(), ApiError> {
+        let mut reserved = self.0.lock();
+        reserved.uncounted += bytes;
+        let due = if reserved.uncounted > MIN_COUNTED_BYTES { std::mem::take(&mut reserved.uncounted) } else { 0 };
+        drop(reserved);
+        self.reserve(due)
     }
 
     /// Reserves what an answer of `bytes` needs beyond its parts, which may have been reserved before.

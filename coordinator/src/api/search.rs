@@ -36,7 +36,7 @@ pub(super) async fn search_one(
         .at(&request.page_token, &context.coordinator.limits)?;
     plan.query.shown.clone_from(&token.shown);
     let found = search::execute(reader, &[plan], options).await?.pop().unwrap_or_default();
-    let response = Box::pin(found.page(reader, options, token, MAX_PAGE_BYTES)).await?;
+    let response = Box::pin(found.page(reader, options, token, &mut { MAX_PAGE_BYTES })).await?;
     let timings = response.timings.unwrap_or_default();
     for (stage, took) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
         stage.observe_duration(took.unwrap_or_default().try_into().unwrap_or_default());
@@ -72,12 +72,14 @@ pub(super) async fn search_many(
         if error.is_none()
             && let Some(found) = found.next()
         {
-            let page =
-                found.page(reader, options, PageToken::first(&request.collection, &collection, query), room).await?;
+            let before = room;
+            let page = found
+                .page(reader, options, PageToken::first(&request.collection, &collection, query), &mut room)
+                .await?;
             // Nobody expects a result of a batch to be cut short. After the first that would be, no more thumbnails are read in vain.
-            let left = room.checked_sub(page.encoded_len()).filter(|_| !page.truncated);
+            let left = before.checked_sub(page.encoded_len()).filter(|_| !page.truncated);
             (room, response, error) =
-                (left.unwrap_or(0), left.map(|_| page), left.is_none().then(|| no_room().to_rpc_status()));
+                (left.unwrap_or(0).min(room), left.map(|_| page), left.is_none().then(|| no_room().to_rpc_status()));
         }
         results.push(pb::BatchSearchResult { response, error });
     }

@@ -132,7 +132,9 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
     let (mut images, mut last, mut bytes) = (Vec::new(), Bytes::new(), 0);
     for listed in all {
-        bytes += listed.image.as_ref().map_or(0, |image| pages::bytes_of(image) + NAME_BYTES * image.values.len());
+        bytes += listed.image.as_ref().map_or(0, |image| {
+            pages::bytes_of(image) + pages::overhead(&image.values) + NAME_BYTES * image.values.len()
+        });
         let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());
         if is_full || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
             return (images, Some(last));

@@ -1,8 +1,11 @@
 //! Pages of long lists.
 
 use omma_common::error::ApiError;
+use omma_common::schema::built_in::{ATTRIBUTES, FILE};
+use omma_common::schema::values::Values;
 use prost::Message;
 
+use crate::context::Context;
 use crate::validate;
 
 const DEFAULT_PAGE: usize = 100;
@@ -23,6 +26,22 @@ pub(crate) fn size(asked: i32) -> Result<usize, ApiError> {
 /// The bytes that an entry takes in an answer.
 pub(crate) fn bytes_of(entry: &impl Message) -> usize {
     prost::encoding::message::encoded_len(1, entry)
+}
+
+/// The room that the attributes among `values` take on a page besides their bytes. A short text in a list takes twenty times its
+/// bytes once it is decoded, so pages with many of them end earlier.
+pub(crate) fn overhead(values: &Values) -> usize {
+    /// Each name and each text begins with this byte.
+    const TAG: u8 = 0x0A;
+    const OF_TEXT: usize = 16;
+    let encoded = [ATTRIBUTES, FILE].into_iter().filter_map(|field| values.get(&field));
+    OF_TEXT * encoded.flatten().filter(|byte| **byte == TAG).count()
+}
+
+/// Reserves the memory for decoding these values, and returns their [`overhead`].
+pub(crate) fn reserve_overhead(context: &Context, values: &Values) -> Result<usize, ApiError> {
+    let overhead = overhead(values);
+    context.memory.reserve_part(3 * overhead).map(|()| overhead)
 }
 
 /// Keeps the first entries that fit into `room` bytes, and at least one. Returns whether there were more.

@@ -10,8 +10,8 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::limits::MAX_ATTRIBUTES;
-use omma_common::schema::image::{Parts, scalars};
-use omma_common::schema::{Schema, values};
+use omma_common::schema::Schema;
+use omma_common::schema::image::Parts;
 use omma_proto::internal::v1::{self as node, GroupHit, GroupHits, GroupQuery};
 use omma_proto::v1 as pb;
 
@@ -62,7 +62,7 @@ impl<'a> Options<'a> {
         Ok(Self { begun: Instant::now(), allow_partial: false, include_attributes, attribute_names, include_thumbnail })
     }
 
-    fn chosen(self, mut attributes: Attributes) -> Attributes {
+    pub(super) fn chosen(self, mut attributes: Attributes) -> Attributes {
         attributes.retain(|name, _| self.attribute_names.is_empty() || self.attribute_names.contains(name));
         attributes
     }
@@ -206,28 +206,14 @@ fn response(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, opti
     let field = |at: u32| schema.get(plan.knn(at)?.field_id);
     let used = Vec::from_iter((0..plan.query.retrievers.len() as u32).filter_map(field));
     let hit = |GroupHit { id, score, r#box, scores, values, collapsed_by }| {
-        let (verified, (attributes, file_attributes)) = (ranking.verified.contains(&id), values::own_and_file(&values));
+        let verified = ranking.verified.contains(&id);
         let relevance = plan.scale.map(|scale| if verified { 1.0 } else { relevance(scale, score) });
         let scores = scores
             .into_iter()
             .filter(|_| used.len() > 1)
             .filter_map(|(at, score)| Some((field(at)?.name.clone(), score)));
-        let (scores, fields) = (scores.collect(), scalars(schema, &values));
-        let [attributes, file_attributes, fields] =
-            [attributes, file_attributes, fields].map(|all| options.chosen(all));
-        let hit = pb::Hit {
-            id,
-            score,
-            relevance,
-            scores,
-            verified,
-            r#box,
-            attributes,
-            file_attributes,
-            fields,
-            ..Default::default()
-        };
-        PageHit { hit, collapsed_by }
+        let hit = pb::Hit { id, score, relevance, scores: scores.collect(), verified, r#box, ..Default::default() };
+        PageHit { hit, collapsed_by, values }
     };
     let timings = pb::SearchTimings {
         total: options.begun.elapsed().try_into().ok(),

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use omma_common::error::ApiError;
 use omma_common::schema::built_in::THUMBNAIL;
+use omma_common::schema::image::scalars;
+use omma_common::schema::values::{Values, own_and_file};
 use omma_proto::v1 as pb;
 
 use super::{Options, PageToken};
@@ -16,6 +18,8 @@ pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
     /// See `GroupHit.collapsed_by`.
     pub(super) collapsed_by: Option<pb::AttributeValue>,
+    /// Its attributes and fields. They are only decoded if it fits on the page.
+    pub(super) values: Values,
 }
 
 /// What a plan has found.
@@ -29,25 +33,33 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// The page at `token`, with the first hits that fit into `room` bytes.
+    /// The page at `token`, with the first hits that fit into `room` bytes, which it lessens.
     pub(crate) async fn page(
         self,
         reader: GroupReader<'_>,
         options: Options<'_>,
         token: PageToken,
-        room: usize,
+        room: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
         let (Self { mut hits, is_full, response }, mut bytes, mut fitting) = (self, 0, 0);
         for some in hits.chunks_mut(get::LARGE_AT_ONCE) {
             // Read only now: each group has sent many candidates that are no hits.
-            if options.include_thumbnail && bytes < room {
+            if options.include_thumbnail && bytes < *room {
                 Box::pin(add_thumbnails(reader, some)).await?;
             }
-            for PageHit { hit, .. } in &*some {
+            for PageHit { hit, values, .. } in some {
+                if bytes > *room {
+                    break;
+                }
+                bytes += pages::reserve_overhead(reader.context, values)?;
+                let (own, file) = own_and_file(values);
+                [hit.attributes, hit.file_attributes, hit.fields] =
+                    [own, file, scalars(reader.collection.schema(), values)].map(|all| options.chosen(all));
                 bytes += pages::bytes_of(hit);
-                fitting += usize::from(bytes <= room);
+                fitting += usize::from(bytes <= *room);
             }
         }
+        *room = room.saturating_sub(bytes);
         let truncated = fitting < hits.len();
         hits.truncate(fitting);
         let next_page_token = if is_full || truncated { token.after(&hits) } else { String::new() };

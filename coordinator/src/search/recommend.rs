@@ -74,8 +74,8 @@ pub(crate) async fn recommend(
     let hits = take_turns(&interests, found.iter_mut().map(|answer| std::mem::take(&mut answer.hits)).collect(), k);
     let hits = Box::pin(explained(reader, field, &likes, hits)).await?;
     let found = Found { is_full: hits.len() == k, hits, ..found.pop().unwrap_or_default() };
-    let room = MAX_PAGE_BYTES - unknown_ids.iter().map(String::len).sum::<usize>();
-    let page = found.page(reader, options, token, room).await?;
+    let mut room = MAX_PAGE_BYTES - unknown_ids.iter().map(String::len).sum::<usize>();
+    let page = found.page(reader, options, token, &mut room).await?;
     Ok(pb::RecommendResponse {
         hits: page.hits,
         unknown_ids,
@@ -186,10 +186,10 @@ async fn explained(
     let embeddings: HashMap<_, _> = get::embeddings(reader, field, &Vec::from_iter(unclear)).await?;
     let (likes, hits) =
         (likes.clone(), Vec::from_iter(hits.into_iter().map(|(interest, hit)| (interest.likes.clone(), hit))));
-    let explain = move |(own, PageHit { hit, collapsed_by }): (Vec<usize>, PageHit)| {
+    let explain = move |(own, PageHit { hit, collapsed_by, values }): (Vec<usize>, PageHit)| {
         let candidates = own.iter().map(|at| likes.embeddings[*at].as_slice());
         let best = embeddings.get(&hit.id).and_then(|embedding| nearest(candidates, embedding)).map_or(0, |(at, _)| at);
-        PageHit { hit: pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }, collapsed_by }
+        PageHit { hit: pb::Hit { seed_id: likes.ids[own[best]].clone(), ..hit }, collapsed_by, values }
     };
     reader.context.compute(move || hits.into_iter().map(explain).collect()).await
 }

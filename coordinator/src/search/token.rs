@@ -92,7 +92,7 @@ impl PageToken {
     pub(super) fn after(self, hits: &[PageHit]) -> String {
         let Shown { ids, values } = self.shown.unwrap_or_default();
         let (mut ids, mut values) = (Vec::from(ids), Vec::from(values));
-        for PageHit { hit, collapsed_by } in hits {
+        for PageHit { hit, collapsed_by, .. } in hits {
             ids.extend(fingerprint(&hit.id));
             values.extend(value_fingerprints(collapsed_by.as_ref()).as_flattened());
         }
@@ -112,7 +112,8 @@ mod tests {
         let (first, limits) = (PageToken { collection_uid: 7, search: vec![1], shown: None }, Limits::default());
         for (values, pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {
             let tags = Some(strings((0..values).map(|n| n.to_string())));
-            let hits = vec![PageHit { hit: pb::Hit::default(), collapsed_by: tags }; limits.max_k];
+            let hits =
+                vec![PageHit { hit: pb::Hit::default(), collapsed_by: tags, values: Default::default() }; limits.max_k];
             let last = (0..pages).fold(String::new(), |text, _| first.clone().at(&text, &limits).unwrap().after(&hits));
             assert_eq!(PageToken::collection_of(&last), 7);
             assert!(first.clone().at(&last, &limits).unwrap_err().message.contains("leads beyond"), "{values}");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::image::Parts;
+use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1 as pb;
 
 use crate::cluster_map::Collection;
@@ -56,8 +57,8 @@ pub(crate) async fn batch_get_images(
         let mut found = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
         for (at, id) in ids.iter().enumerate() {
             let Some(image) = found.next_if(|image| image.id == *id) else { continue };
-            let image = parts.image(&collection.entry, image);
-            bytes += pages::bytes_of(&image);
+            let (overhead, image) = decoded(&context, &collection, parts, image)?;
+            bytes += overhead + pages::bytes_of(&image);
             if bytes > MAX_PAGE_BYTES && !images.is_empty() {
                 return Ok(pb::BatchGetImagesResponse {
                     images,
@@ -70,6 +71,16 @@ pub(crate) async fn batch_get_images(
     Ok(pb::BatchGetImagesResponse { images, remaining_ids: Vec::new() })
 }
 
+/// An image for the caller, after its [`pages::overhead`].
+fn decoded(
+    context: &Context,
+    collection: &Collection,
+    parts: Parts,
+    image: GroupImage,
+) -> Result<(usize, pb::Image), ApiError> {
+    Ok((pages::reserve_overhead(context, &image.values)?, parts.image(&collection.entry, image)))
+}
+
 pub(crate) async fn list_images(
     context: Context,
     collection: Arc<Collection>,
@@ -79,7 +90,10 @@ pub(crate) async fn list_images(
         Parts { embeddings: request.include_embeddings, thumbnail: request.include_thumbnail, carry_over: false };
     let Page { collection, images, next_page_token, hints } =
         list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
-    let images = images.into_iter().map(|image| parts.image(&collection.entry, image)).collect();
+    let images = images
+        .into_iter()
+        .map(|image| Ok(decoded(&context, &collection, parts, image)?.1))
+        .collect::<Result<_, ApiError>>()?;
     Ok(pb::ListImagesResponse {
         images,
         next_page_token,
