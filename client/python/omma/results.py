@@ -72,7 +72,7 @@ _MAX_DISPLAYED = 60
 
 
 class _Displayed:
-    """A record that fetches its thumbnail when a notebook displays it. This is no field, so that `asdict` leaves it out."""
+    """@public A record that fetches its thumbnail when a notebook displays it. That is no field, so `asdict` omits it."""
 
     _thumbnails: Thumbnails | None = None
 
