@@ -110,13 +110,21 @@ fn decode_short<M: Message + Default>(encoded: &[u8]) -> Option<M> {
     None
 }
 
+/// Decodes attributes, unless their bytes hide more, such as under a name that comes twice. They are stored as they are, and each
+/// replica would decode that again and again.
+fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
+    const MOST_FIELDS: usize = 4096;
+    omma_proto::codec::field_count("AttributesValue", encoded).ok().filter(|fields| *fields <= MOST_FIELDS)?;
+    AttributesValue::decode(encoded).ok().filter(|decoded| encoded.len() <= decoded.encoded_len())
+}
+
 /// Checks that a value has the form that the kind of its field demands.
 fn stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) -> Result<(), ApiError> {
     let unreadable = || ApiError::field(path, format!("is no value of the field {:?}", field.name));
     bytes_at_most(path, value.len(), "value bytes", MAX_BYTES)?;
     match field.kind() {
         FieldKind::Vector | FieldKind::MultiVector => embeddings(path, field, value),
-        FieldKind::Attributes => of_attributes(path, field, &decode_short(value).ok_or_else(unreadable)?, limits),
+        FieldKind::Attributes => of_attributes(path, field, &decode_attributes(value).ok_or_else(unreadable)?, limits),
         FieldKind::Number | FieldKind::Keywords => {
             bytes_at_most(path, value.len(), "attribute bytes", MAX_ATTRIBUTE_BYTES)?;
             values::fits(&StoredField { kind: field.kind, ..Default::default() }, value)
@@ -185,6 +193,17 @@ mod tests {
 
     fn embedded(numbers: &[f32]) -> BackupImage {
         image("default", Embeddings::from(numbers.to_vec()).to_value())
+    }
+
+    #[test]
+    fn attributes_may_hide_nothing() {
+        let encoded = |value| {
+            AttributesValue { attributes: [("x".to_owned(), value)].into(), ..Default::default() }.encode_to_vec()
+        };
+        let plain = encoded(boolean(true));
+        assert!(decode_attributes(&plain).is_some());
+        assert!(decode_attributes(&plain.repeat(2)).is_none());
+        assert!(decode_attributes(&encoded(strings([""; 5000]))).is_none());
     }
 
     #[test]
