@@ -192,6 +192,8 @@ impl Follower {
                 return Ok(pb::ListEventsResponse { cursor: self.request.cursor.clone(), ..Default::default() });
             }
             let page = unary::in_collection(context, self.request.clone(), SCOPE, list).await?;
+            // The stream's buffer stays as large as its largest page.
+            self.context.memory.reserve_answer(prost::Message::encoded_len(&page))?;
             self.request.cursor.clone_from(&page.cursor);
             if page.missed || !page.events.is_empty() {
                 // Further pages may be waiting.
