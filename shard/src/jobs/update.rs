@@ -8,6 +8,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_proto::internal::v1::{GroupRequestHeader, MatchingUpdate, PutRecord, PutRecords, RecordProblem};
 use omma_proto::v1::PutEffect;
+use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use super::{STEP_TIME, Step};
@@ -19,6 +20,8 @@ use crate::node::put::Put;
 const MAX_IMAGES: usize = 512;
 /// About the most bytes of attributes that it writes.
 const MAX_BYTES: usize = 2 << 20;
+/// About the most names and texts that it sets or removes. Each takes its time, however short it is.
+const MAX_VALUES: usize = 4096;
 /// Time limit for it. One that is given up is applied all the same, is not counted, and is then done again.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -27,7 +30,13 @@ impl Step<'_> {
         let (uid, mut update) = (self.uid, update.unwrap_or_default());
         let filter = Arc::new(self.resolved(&update.condition.take().unwrap_or_default()).await?);
         let bytes = update.encoded_len() + self.shard.state.mean_attribute_bytes(uid);
-        let (most, step_begun) = ((MAX_BYTES / bytes.max(1)).clamp(1, MAX_IMAGES), Instant::now());
+        let texts = update.set.values().map(|value| match &value.kind {
+            Some(Kind::StringListValue(list)) => list.values.len(),
+            _ => 0,
+        });
+        let values = update.set.len() + update.remove.len() + texts.sum::<usize>();
+        let (most, step_begun) =
+            ((MAX_BYTES / bytes.max(1)).min(MAX_VALUES / values.max(1)).clamp(1, MAX_IMAGES), Instant::now());
         while step_begun.elapsed() < STEP_TIME {
             let begun = Instant::now();
             self.begin_read().await?;

@@ -5,6 +5,7 @@
 //! to itself in this group, so that an image which changes all the time cannot starve it.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -22,6 +23,9 @@ use super::subscriptions::Watchlist;
 use super::{LocalReplica, Node, blocking};
 use crate::group::state_machine::StateError;
 use crate::images::{Document, Expiry, ImageState};
+
+/// After this time, no further record is evaluated. Meanwhile a snapshot keeps the writes of all tenants in memory.
+const MAX_EVALUATION: Duration = Duration::from_secs(5);
 
 /// A write that makes events.
 pub(crate) struct Put<'a> {
@@ -76,8 +80,10 @@ impl Node {
     /// The error of the records that [`Node::propose_put`] has left out.
     pub(crate) fn too_many_events(&self) -> ApiError {
         let most = self.config.flags.tenants.max_put_events;
-        let text =
-            format!("one put may cause {most} events in a shard group (--max-put-events): send this image again");
+        let text = format!(
+            "one put may cause {most} events in a shard group (--max-put-events), and be compared with \
+             subscriptions for {MAX_EVALUATION:?}: send this image again"
+        );
         ApiError::new(Reason::Overloaded, text).with_limit("max-put-events", most)
     }
 }
@@ -91,7 +97,7 @@ struct Evaluation {
 
 impl Evaluation {
     /// Decides the conditions of records, and gives them their matches. For those, the image counts that each one will make, with all
-    /// that it inherits. Leaves out the last records if there would be too many events. Blocks.
+    /// that it inherits. Leaves out the last records if there would be too many events, or if they take too long. Blocks.
     fn run(&self, state: &ImageState, mut put: PutRecords) -> Result<PutRecords, StateError> {
         let (snapshot, schema) = (state.snapshot_of(self.header.collection_uid)?, stored::of(&self.header));
         let expiry = Expiry { attribute: put.expiry_attribute.clone(), until: timestamp(put.put_micros) };
@@ -99,7 +105,7 @@ impl Evaluation {
         let compared =
             schema.fields.iter().filter(|(_, field)| stored::has_embeddings(field) && !self.watchlist.is_empty());
         let for_updates = Vec::from_iter(stored::filterable(&schema).chain(compared.map(|(id, _)| *id)));
-        let mut events = 0;
+        let (mut events, begun) = (0, Instant::now());
         for (position, record) in put.records.iter_mut().enumerate() {
             let fields = if record.update.is_some() { &for_updates } else { &all };
             let old = snapshot.document(&record.id, fields.iter().copied())?;
@@ -124,7 +130,7 @@ impl Evaluation {
                 .map(|next| self.watchlist.matches((&self.header).into(), &schema, &record.id, &next))
                 .unwrap_or_default();
             events += record.matches.len();
-            if events > self.max_events {
+            if events > self.max_events || position > 0 && begun.elapsed() > MAX_EVALUATION {
                 put.is_partial = true;
                 put.records.truncate(position);
                 break;
