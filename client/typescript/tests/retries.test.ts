@@ -101,3 +101,10 @@ test("missed events and failed jobs are not passed over", async (t) => {
   const omma = new Omma(undefined, { fetch: async () => Response.json({ state: "failed", last_error: "no disk" }) });
   await assert.rejects(omma.waitForJob(1), { reason: "JOB_STOPPED", message: /no disk/ });
 });
+
+test("an update that has lost a value or its etag is not sent", async () => {
+  const { shop, sent } = answering();
+  await assert.rejects(shop.update({ id: "a", set: { price: undefined as never } }), /set.price is undefined/);
+  await assert.rejects(shop.update({ id: "a", set: { price: 1 }, if_match: "" }), /if_match is empty/);
+  assert.equal(sent.length, 0);
+});

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::duplicates::state::HIDDEN;
-use omma_common::filter::{equals, exists};
+use omma_common::filter::{exists, is_in};
 use omma_common::schema::FieldView;
-use omma_proto::attributes::{float, integer, string};
+use omma_proto::attributes::{boolean, float, integer, string};
 use omma_proto::v1::Filter;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
@@ -44,23 +44,25 @@ async fn mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     BTreeSet::from_iter(found).into_iter().collect()
 }
 
-/// The attribute of a comparison, and the same comparison with a number for a string, or the other way round.
-fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
-    let (name, value) = match condition {
-        Condition::Equals(one) => (&one.attribute, one.value.as_ref()?),
-        Condition::In(list) => (&list.attribute, list.values.first()?),
+/// The attribute of a comparison, and the same comparison with numbers or bools for its strings, or the other way round.
+pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
+    let (name, values) = match condition {
+        Condition::Equals(one) => (&one.attribute, one.value.as_slice()),
+        Condition::In(list) => (&list.attribute, &list.values[..]),
         _ => return None,
     };
-    let other = match value.kind.as_ref()? {
-        Kind::StringValue(text) => match text.parse() {
-            Ok(number) => integer(number),
-            Err(_) => float(text.parse().ok().filter(|number: &f64| number.is_finite())?),
-        },
-        Kind::IntegerValue(number) => string(number.to_string()),
-        Kind::FloatValue(number) => string(number.to_string()),
-        _ => return None,
+    let other = |kind: &Kind| match kind {
+        Kind::StringValue(text) => {
+            let fraction = text.parse().ok().filter(|number: &f64| number.is_finite()).map(float);
+            text.parse().ok().map(integer).or(fraction).or(text.parse().ok().map(boolean))
+        }
+        Kind::IntegerValue(number) => Some(string(number.to_string())),
+        Kind::FloatValue(number) => Some(string(number.to_string())),
+        Kind::BoolValue(truth) => Some(string(truth.to_string())),
+        _ => None,
     };
-    Some((name.clone(), equals(name, other)))
+    let others = Vec::from_iter(values.iter().flat_map(|value| &value.kind).filter_map(other));
+    (!others.is_empty()).then(|| (name.clone(), is_in(name, others)))
 }
 
 fn hurried(context: &Context) -> Context {

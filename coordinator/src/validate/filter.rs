@@ -182,7 +182,10 @@ impl Reader<'_> {
     fn check_filled(&self, field: &str, is_filled: bool) -> Result<(), ApiError> {
         match is_filled || !self.is_for_job {
             true => Ok(()),
-            false => Err(ApiError::field(field, "is empty, which a job takes for a mistake: leave the condition out")),
+            false => Err(ApiError::field(
+                field,
+                "is empty, which a job takes for a mistake: start it only if there are values",
+            )),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use omma_common::duplicates::state::{HIDDEN, is_finding};
 use omma_common::error::ApiError;
-use omma_common::filter::exists;
+use omma_common::filter::{all_of, exists};
 use omma_common::retry::Backoff;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::metadata_command::Command;
@@ -120,7 +120,7 @@ fn demands(wanted: &pb::Filter, name: &str) -> bool {
     }
 }
 
-/// Refuses a filter that holds because no image has an attribute: its name is probably misspelt, unless it `is_meant`.
+/// Refuses a filter that holds because an attribute is probably misspelt, or its value mistyped, unless the attribute `is_meant`.
 async fn check_negated(
     reader: GroupReader<'_>,
     wanted: &pb::Filter,
@@ -134,6 +134,17 @@ async fn check_negated(
         let problem = "negates a condition on the images' ids, but some have an attribute of that name: write `id` in back-quotes \
                        for the attribute, or set allow_unknown_attributes";
         return Err(ApiError::field("filter", problem));
+    }
+    let negated = filter::leaves(wanted).into_iter().filter(|(_, is_negated)| *is_negated);
+    for (attribute, other) in Vec::from_iter(negated.filter_map(|(leaf, _)| unknown_attributes::with_other_type(leaf)))
+    {
+        // An update may be there to correct the type.
+        if !is_meant(&attribute) && count(&all_of([wanted.clone(), other])).await? > 0 {
+            let problem = format!(
+                "would not spare the images that have those values of {attribute:?} with another type: add or remove the quotes"
+            );
+            return Err(ApiError::field("filter", problem).with("attribute", attribute));
+        }
     }
     for attribute in &filter::attributes(wanted, true) {
         if is_meant(attribute) || count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {

@@ -66,6 +66,10 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         .events;
     ensure!(events.iter().map(|event| &event.image_id).eq(["21"]), "{events:?}");
 
+    for mistyped in ["product != '8'", "product not in ('none', '8')"] {
+        let refusal = omma.start_deletion(NAME, filter::parse(mistyped)?).await.unwrap_err();
+        ensure!(refusal.to_string().contains("another type"), "{refusal}");
+    }
     let kept = filter::ids(["2", "7"]);
     client.wait_for_job(omma.start_deletion(NAME, filter::not(kept.clone())).await?.job_id, PATIENCE).await?;
     assert_eq!([count(kept).await?.image_count, count(filter::text("", [])).await?.image_count], [2, 2]);
