@@ -116,14 +116,11 @@ impl Column {
         self.present.renumber(new_rows)
     }
 
+    /// Allocated bytes.
     pub(super) fn memory_bytes(&self) -> usize {
-        let per_string = size_of::<(StringDigest, Posting)>() + 1;
-        let strings =
-            self.strings.capacity() * per_string + self.strings.values().map(Posting::memory_bytes).sum::<usize>();
-        let sets = [&self.present, &self.falses, &self.trues].map(Posting::memory_bytes).iter().sum::<usize>();
-        size_of::<Self>()
-            + sets
-            + strings
+        let sets = [&self.present, &self.falses, &self.trues].into_iter().chain(self.strings.values());
+        super::table_bytes(&self.strings)
+            + sets.map(Posting::memory_bytes).sum::<usize>()
             + self.integers.memory_bytes()
             + self.floats.memory_bytes()
             + self.times.memory_bytes()

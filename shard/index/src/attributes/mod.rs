@@ -46,6 +46,9 @@ use roaring::{MultiOps, RoaringBitmap};
 pub use selection::Selection;
 pub use stored::export;
 
+/// What a small allocation takes besides its content.
+const ALLOCATION_BYTES: usize = 24;
+
 /// Finds the key of the record with an id.
 pub type KeyOf<'a> = &'a dyn Fn(&str) -> Option<u64>;
 
@@ -184,8 +187,9 @@ impl AttributeIndex {
 
     /// Approximate memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let columns = self.columns.iter().map(|(name, column)| name.capacity() + column.memory_bytes());
-        self.keys.memory_bytes() + self.ids.memory_bytes() + self.living.serialized_size() + columns.sum::<usize>()
+        let column = |(name, column): (&String, &Column)| name.capacity() + ALLOCATION_BYTES + column.memory_bytes();
+        let columns = table_bytes(&self.columns) + self.columns.iter().map(column).sum::<usize>();
+        self.keys.memory_bytes() + self.ids.memory_bytes() + self.living.serialized_size() + columns
     }
 
     /// The rows that satisfy the filter, including removed ones.
@@ -250,5 +254,13 @@ impl AttributeIndex {
         self.living = posting::renumbered(&self.living, new_rows);
         self.columns.retain(|_, column| column.renumber(new_rows));
         self.numbering += 1;
+    }
+}
+
+/// The allocation of a hash table. Each place has a control byte, and one in eight stays empty.
+fn table_bytes<K, V>(table: &HashMap<K, V>) -> usize {
+    match table.capacity() {
+        0 => 0,
+        capacity => (capacity + 1).next_power_of_two() * (size_of::<(K, V)>() + 1) + 2 * ALLOCATION_BYTES,
     }
 }

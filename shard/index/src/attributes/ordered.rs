@@ -153,7 +153,8 @@ impl<T: Ord + Copy> Ordered<T> {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>()
+        let allocations = [&self.old, &self.recent].iter().filter(|list| list.capacity() > 0).count();
+        (self.old.len() + self.recent.capacity()) * size_of::<(T, u32)>() + allocations * super::ALLOCATION_BYTES
     }
 }
 

@@ -2,6 +2,8 @@
 
 use roaring::RoaringBitmap;
 
+use super::ALLOCATION_BYTES;
+
 /// A set of rows.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Posting {
@@ -32,6 +34,8 @@ impl Posting {
         match self {
             Self::One(own) if *own == row => *self = Self::default(),
             Self::One(_) => {}
+            // An empty bitmap would keep its allocation.
+            Self::Many(rows) if rows.len() == 1 && rows.contains(row) => *self = Self::default(),
             Self::Many(rows) => drop(rows.remove(row)),
         }
         !self.is_empty()
@@ -86,7 +90,12 @@ impl Posting {
     pub(super) fn memory_bytes(&self) -> usize {
         match self {
             Self::One(_) => 0,
-            Self::Many(rows) => rows.serialized_size(),
+            Self::Many(rows) if rows.is_empty() => 0,
+            Self::Many(rows) => {
+                // A list has room for at least four containers of 40 bytes, and each is an allocation of its own.
+                let containers = rows.statistics().n_containers as usize;
+                containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_BYTES + rows.serialized_size()
+            }
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Compares the index with a check of every record, for random records, changes and filters.
 
 mod measure;
+#[allow(unsafe_code)]
+mod memory;
 mod updates;
 
 use std::collections::BTreeSet;

@@ -18,7 +18,12 @@ impl AttributeIndex {
             changes.push(Change::Updated { key, old: old.clone(), new: new.clone() });
         }
         for (name, value) in old.iter().filter(|(name, value)| new.get(*name) != Some(value)) {
-            self.columns.get_mut(name).into_iter().for_each(|column| column.remove(row, value));
+            let Some(column) = self.columns.get_mut(name) else { continue };
+            column.remove(row, value);
+            // Otherwise updates with ever new names would fill the memory.
+            if column.present.is_empty() {
+                self.columns.remove(name);
+            }
         }
         for (name, value) in new.iter().filter(|(name, value)| old.get(*name) != Some(value)) {
             self.columns.entry(name.clone()).or_default().insert(row, value);
