@@ -17,6 +17,11 @@ use tonic_prost::{ProstDecoder, ProstEncoder};
 /// batches of searches whose filters list very many values.
 pub const MAX_FIELDS: usize = 1 << 18;
 
+/// Where bytes count, so many of them count as a field.
+const BYTES_PER_FIELD: usize = 64;
+/// The parser of filters makes no more copies of parameters than these.
+const MAX_COPIED_BYTES: usize = 512 << 10;
+
 /// Deepest nesting of messages, the same as in prost's decoder.
 const DEEPEST: usize = 100;
 
@@ -75,9 +80,28 @@ impl<U: Message + Name + Default> Decoder for CheckedDecoder<U> {
 /// # Errors
 /// If it cannot be decoded.
 pub fn field_count(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
-    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else { return Ok(0) };
-    let mut fields = 0;
-    SCHEMA.count(*message, request, DEEPEST, &mut fields).map(|()| fields)
+    Ok(measure(name, request)?.fields)
+}
+
+/// The work that a request makes for the async workers, in fields. Its bytes count, too, but for pictures, which they only pass on.
+///
+/// # Errors
+/// As [`field_count`].
+pub fn weight(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
+    let Size { fields, picture_bytes } = measure(name, request)?;
+    Ok(fields + (request.len() - picture_bytes) / BYTES_PER_FIELD)
+}
+
+#[derive(Default)]
+struct Size {
+    fields: usize,
+    picture_bytes: usize,
+}
+
+fn measure(name: &str, request: &[u8]) -> Result<Size, DecodeError> {
+    let mut size = Size::default();
+    let Some(message) = SCHEMA.by_name.get(&format!(".omma.v1.{name}")) else { return Ok(size) };
+    SCHEMA.count(*message, request, DEEPEST, &mut size).map(|()| size)
 }
 
 /// Refuses a request with too many fields, or one that cannot be decoded. `name` is the name of its message.
@@ -89,7 +113,7 @@ fn check(name: &str, request: &[u8]) -> Result<(), Status> {
     }
 }
 
-/// Kinds of fields that take more memory than bytes on the wire.
+/// Kinds of fields that cost more or less than their bytes on the wire suggest.
 #[derive(Debug, Clone, Copy)]
 enum FieldKind {
     /// A message: its index in [`Schema::messages`].
@@ -98,6 +122,8 @@ enum FieldKind {
     Varints,
     /// The text of a filter. It counts like the messages that it is parsed into.
     FilterText,
+    /// The file of a picture.
+    Picture,
 }
 
 #[derive(Debug, Default)]
@@ -116,6 +142,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
         let part = |field: &prost_types::FieldDescriptorProto| match field.r#type() {
             Type::Message => by_name.get(field.type_name()).copied().map(FieldKind::Message),
             Type::String if (message.name(), field.name()) == ("Filter", "text") => Some(FieldKind::FilterText),
+            Type::Bytes if field.name() == "picture" => Some(FieldKind::Picture),
             Type::String | Type::Bytes | Type::Float | Type::Double | Type::Fixed32 | Type::Fixed64 => None,
             _ => Some(FieldKind::Varints),
         };
@@ -134,11 +161,11 @@ fn collect<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut Vec<(Str
 }
 
 impl Schema {
-    /// Adds the number of fields in an encoded message to `fields`. Stops when there are too many.
-    fn count(&self, message: usize, mut bytes: &[u8], depth: usize, fields: &mut usize) -> Result<(), DecodeError> {
-        let (before, mut of_texts, mut copies) = (*fields, 0, 1);
-        while !bytes.is_empty() && *fields <= MAX_FIELDS {
-            *fields += 1;
+    /// Adds the size of an encoded message to `sum`. Stops when there are too many fields.
+    fn count(&self, message: usize, mut bytes: &[u8], depth: usize, sum: &mut Size) -> Result<(), DecodeError> {
+        let (before, size, mut of_texts, mut copies) = (sum.fields, bytes.len(), 0, 1);
+        while !bytes.is_empty() && sum.fields <= MAX_FIELDS {
+            sum.fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;
             let part = self.messages[message].get(&number).filter(|_| wire_type == WireType::LengthDelimited);
             let Some(part) = part.filter(|_| depth > 0) else {
@@ -149,17 +176,20 @@ impl Schema {
             // Left to the decoder, which reports what is wrong.
             let Some((inner, rest)) = bytes.split_at_checked(length) else { return Ok(()) };
             match part {
-                FieldKind::Message(message) => self.count(*message, inner, depth - 1, fields)?,
-                FieldKind::Varints => *fields += inner.len(),
+                FieldKind::Message(message) => self.count(*message, inner, depth - 1, sum)?,
+                FieldKind::Varints => sum.fields += inner.len(),
+                FieldKind::Picture => sum.picture_bytes += inner.len(),
                 FieldKind::FilterText => {
                     // Each value and each condition has one of these signs, and is about two fields.
-                    of_texts += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count() + inner.len() / 64;
+                    of_texts += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count()
+                        + inner.len() / BYTES_PER_FIELD;
                     copies = if of_texts > MAX_FIELDS { 1 } else { most_uses_of_a_parameter(inner) };
                 }
             }
             bytes = rest;
         }
-        *fields = before + (*fields - before) * copies + of_texts;
+        let copied_bytes = ((copies - 1) * size).min(MAX_COPIED_BYTES);
+        sum.fields = before + (sum.fields - before) * copies + of_texts + copied_bytes / BYTES_PER_FIELD;
         Ok(())
     }
 }
@@ -205,6 +235,18 @@ mod tests {
     }
 
     #[test]
+    fn embeddings_weigh_more_than_pictures_of_their_size() {
+        use pb::new_image::Content;
+        let [picture, embedding] =
+            [Content::Picture(vec![1; 32 << 10].into()), Content::Embedding(pb::Embedding { values: vec![1.0; 8192] })]
+                .map(|content| {
+                    weight("NewImage", &pb::NewImage { content: Some(content), ..Default::default() }.encode_to_vec())
+                        .unwrap()
+                });
+        assert!(picture < 4 && embedding > 500, "{picture}, {embedding}");
+    }
+
+    #[test]
     fn the_text_of_a_filter_counts_like_its_values() {
         let count = |text: &str, other_fields| {
             let mut filter = [15 << 3, 0].repeat(other_fields);
@@ -215,6 +257,13 @@ mod tests {
         assert!(count(&format!("n in ({}1)", "1,".repeat(999)), 0) > 2000);
         assert!(count("a in $x or b in $y or c in $z", 1000) < 1100);
         assert!(count("a in $x or b in $x or c in $x", 1000) > 3000);
+    }
+
+    #[test]
+    fn each_copy_of_a_long_parameter_counts_with_its_bytes() {
+        let parameters = [("x".to_owned(), crate::attributes::string("x".repeat(6400)))].into();
+        let text = pb::filter::Condition::Text(format!("a in ({}$x)", "$x,".repeat(50)));
+        assert!(field_count("Filter", &pb::Filter { parameters, ..text.into() }.encode_to_vec()).unwrap() > 5000);
     }
 
     #[test]

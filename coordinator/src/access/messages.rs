@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use omma_common::error::{ApiError, Reason};
-use omma_proto::codec::field_count;
+use omma_proto::codec::weight;
 use omma_proto::v1::IngestImagesRequest;
 use prost::Name;
 use tonic::Status;
@@ -103,7 +103,7 @@ impl Admission {
 
     async fn wait_for_turn(&self, message: Bytes) -> Result<(), ApiError> {
         let (bytes, Some(name)) = (message.len(), self.message.clone()) else { return Ok(()) };
-        let count = move || field_count(&name, &message).unwrap_or(bytes);
+        let count = move || weight(&name, &message).unwrap_or(bytes);
         let fields = if bytes <= MIN_COUNTED_BYTES { count() } else { self.limits.compute(self.client, count).await? };
         // A stream may be idle for long, so each of its writes has permits of its own.
         if fields > FEW_FIELDS && !self.is_stream() {

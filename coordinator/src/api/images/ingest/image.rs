@@ -84,7 +84,9 @@ pub(super) async fn write_image(
 fn weight(image: &pb::NewImage) -> usize {
     const OF_CALL: usize = 512;
     const OF_VALUE: usize = 8;
-    OF_CALL + OF_VALUE * parts(image)
+    const BYTES_PER_FIELD: usize = 64;
+    let embedding_bytes: usize = image.embeddings.values().map(Message::encoded_len).sum();
+    OF_CALL + OF_VALUE * parts(image) + embedding_bytes / BYTES_PER_FIELD
 }
 
 /// Approximate memory of a decoded message, in bytes.
