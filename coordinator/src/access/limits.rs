@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 
 use super::caller::ClientId;
 use super::refusals::{RefusalCost, RefusalThrottle};
+use super::turns::Turns;
 use crate::config::Limits;
 use crate::metrics::REFUSED;
 
@@ -27,6 +28,7 @@ pub(crate) struct ClientLimits {
     pub(crate) requests: Arc<FairQuota>,
     pub(crate) memory: Arc<FairQuota>,
     pub(crate) refusals: RefusalThrottle,
+    pub(crate) turns: Turns,
     /// See [`super::messages`]. Reads have their own, so that they do not wait for writes.
     fields: [ClientSemaphores; 2],
     computations: Arc<ClientSemaphores>,
@@ -42,6 +44,7 @@ impl ClientLimits {
             requests: FairQuota::new(limits.max_requests),
             memory: FairQuota::new(limits.request_memory_mib << 20),
             refusals: RefusalThrottle::default(),
+            turns: Turns::default(),
             fields: [FIELDS_AT_ONCE; 2].map(ClientSemaphores::new),
             computations: Arc::new(ClientSemaphores::new(
                 std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2) as u32),

@@ -14,6 +14,7 @@ mod limits;
 mod messages;
 mod refusals;
 mod scope;
+mod turns;
 
 use std::path::PathBuf;
 use std::sync::Arc;

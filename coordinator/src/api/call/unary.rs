@@ -50,7 +50,10 @@ where
     let who = context.caller.name.as_deref();
     let mut event = AuditEvent { who, address, rpc, is_read, collection: &collection, outcome: CANCELLED };
     let answer = match context.authorise(&scope) {
-        Ok(()) => context.deadline.run(rpc, handler(context.clone(), message)).await.and_then(|answer| answer),
+        Ok(()) => {
+            let call = api.0.clients.turns.run(context.client.0, is_read, || handler(context.clone(), message));
+            context.deadline.run(rpc, call).await.flatten()
+        }
         Err(denied) => Err(denied),
     };
     let answer = answer

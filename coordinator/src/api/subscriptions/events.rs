@@ -12,6 +12,7 @@ use futures::{StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
+use omma_common::retry::Backoff;
 use omma_proto::internal::v1::{EventCursor, ListGroupEventsRequest, SubscriptionKey};
 use omma_proto::v1 as pb;
 use tokio::sync::watch;
@@ -178,6 +179,8 @@ impl Follower {
     /// The next events, or after a [`HEARTBEAT`] none. Without news it asks no shard group.
     async fn next_page(&mut self) -> Result<pb::ListEventsResponse, ApiError> {
         let heartbeat = tokio::time::Instant::now() + HEARTBEAT;
+        let (mut backoff, patience) =
+            (Backoff::new(Duration::from_millis(20), Duration::from_secs(1)), Deadline::after(2 * HEARTBEAT));
         loop {
             let has_news = tokio::select! {
                 biased;
@@ -191,7 +194,15 @@ impl Follower {
             if !has_news && context.collection(SCOPE(&self.request)).await?.entry.uid == self.collection_uid {
                 return Ok(pb::ListEventsResponse { cursor: self.request.cursor.clone(), ..Default::default() });
             }
-            let page = unary::in_collection(context, self.request.clone(), SCOPE, list).await?;
+            let read = || unary::in_collection(context, self.request.clone(), SCOPE, list);
+            let page = match self.context.coordinator.clients.turns.run(self.context.client.0, true, read).await {
+                // One event wakes all streams of its subscription at once.
+                Err(error) if error.reason == Reason::Overloaded && backoff.sleep(patience).await => {
+                    self.news.mark_changed();
+                    continue;
+                }
+                page => page?,
+            };
             // The stream's buffer stays as large as its largest page.
             self.context.memory.reserve_answer(prost::Message::encoded_len(&page))?;
             self.request.cursor.clone_from(&page.cursor);
