@@ -21,7 +21,7 @@ class Condition:
     _filter: pb.Filter | None
 
     def __and__(self, other: Filter | None) -> Condition:
-        first, second = self._filter, to_filter(other)
+        first, second = self._filter, to_part(other)
         if first is None or second is None:
             return Condition(first or second)
         # Chains stay flat, because a filter has few levels.
@@ -64,7 +64,7 @@ def where(filter: Filter | None, /, **parameters: Any) -> Condition:
     A value is never read as a filter, so it needs no quotes. A date means its first moment in UTC.
     """
     if not parameters:
-        return Condition(to_filter(filter))
+        return Condition(to_part(filter))
     text = pb.Filter(text=check_text("a filter with parameters", filter))
     for name, value in parameters.items():
         if _is_list(value):
@@ -92,7 +92,7 @@ def _is_list(value: Any) -> bool:
 def to_filter(filter: Filter | None) -> pb.Filter | None:
     """Converts the argument `filter`. Returns None if it matches all images. Raises InvalidArgumentError."""
     if isinstance(filter, Condition):
-        return filter._filter
+        return None if filter._filter == pb.Filter(text="") else filter._filter
     if not filter:
         return None
     if isinstance(filter, str):
@@ -102,6 +102,13 @@ def to_filter(filter: Filter | None) -> pb.Filter | None:
         raise errors.invalid_argument(f"filter= must be a text, {example}; this is a {type(filter).__name__}")
     conditions = [_has_value(str(name), value) for name, value in filter.items()]
     return conditions[0] if len(conditions) == 1 else pb.Filter(all_of=pb.FilterList(filters=conditions))
+
+
+def to_part(filter: Filter | None) -> pb.Filter | None:
+    """As `to_filter`, but an empty one stays. Searches ignore it, and writes refuse it, which it would widen."""
+    if filter is None or isinstance(filter, Condition):
+        return None if filter is None else filter._filter
+    return to_filter(filter) or pb.Filter(text="")
 
 
 def _has_value(name: str, value: Any) -> pb.Filter:

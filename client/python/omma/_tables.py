@@ -39,7 +39,10 @@ def to_frame(records: Iterable[Mapping[str, Mapping[str, Any]]], always: Sequenc
                 column += "_"
             # pandas would make floats of integers with gaps, and so change the large ones.
             has_gaps = 0 < len(cells) < len(rows) and all(type(cell) is int for cell in cells.values())
-            columns[column] = pandas.Series([*map(cells.get, range(len(rows)))], dtype="Int64" if has_gaps else None)
+            kinds = {type(cell) for cell in cells.values()}
+            would_round = float in kinds and any(type(cell) is int and abs(cell) > 2**53 for cell in cells.values())
+            dtype = "Int64" if has_gaps else "object" if would_round else None
+            columns[column] = pandas.Series([*map(cells.get, range(len(rows)))], dtype=dtype)
     return pandas.DataFrame(columns)
 
 

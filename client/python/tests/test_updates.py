@@ -29,6 +29,29 @@ def test_a_price_changes_without_the_picture(photos: omma.Collection) -> None:
     assert photos.get("a").attributes == {"sold": True}
 
 
+def test_what_is_empty_by_mistake_widens_no_write(photos: omma.Collection) -> None:
+    photos.put("a", draw(1), shop=8)
+    photos.put("b", draw(2), shop=9)
+    own = omma.where("shop = $shop", shop=8)
+    empties: list[omma.Filter] = ["", {}, omma.where("")]
+    for empty in empties:
+        with pytest.raises(errors.InvalidArgumentError, match="is empty"):
+            photos.delete(filter=own & empty)
+        with pytest.raises(errors.InvalidArgumentError, match="is empty"):
+            photos.update_attributes("a", {"shop": 0}, condition=empty)
+    with pytest.raises(errors.InvalidArgumentError, match="is empty"):
+        photos.update_attributes("a", {"shop": 0}, if_match="")
+    with pytest.raises(errors.InvalidArgumentError, match="another type"):
+        photos.update_matching("shop != '8'", {"shop": 0})
+    assert photos.count(own) == 1
+
+
+def test_a_table_rounds_no_integer(photos: omma.Collection) -> None:
+    photos.put("a", draw(1), n=2**60 + 1)
+    photos.put("b", draw(2), n=1.5)
+    assert [*photos.to_pandas()["n"]] == [2**60 + 1, 1.5]
+
+
 def test_no_write_drops_something_in_silence(photos: omma.Collection) -> None:
     photos.put("a", draw(1))
     ids, matrix = photos.embeddings()

@@ -27,7 +27,9 @@ async function convert(value: unknown, name: string): Promise<unknown> {
   }
   const unset = name === "set" && Object.entries(value).find(([, item]) => item === undefined);
   if (unset) throw invalid(`set.${unset[0]} is undefined: leave it out, or name it in remove`);
-  if ("if_match" in value && value.if_match === "") throw invalid("if_match is empty, which would be no condition");
+  if (name !== "set" && name !== "attributes" && "if_match" in value && !value.if_match) {
+    throw invalid("if_match is empty, which would be no condition");
+  }
   return Object.fromEntries(await Promise.all(Object.entries(value).map(async ([key, item]) => [key, await convert(item, key)])));
 }
 

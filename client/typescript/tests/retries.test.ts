@@ -106,5 +106,6 @@ test("an update that has lost a value or its etag is not sent", async () => {
   const { shop, sent } = answering();
   await assert.rejects(shop.update({ id: "a", set: { price: undefined as never } }), /set.price is undefined/);
   await assert.rejects(shop.update({ id: "a", set: { price: 1 }, if_match: "" }), /if_match is empty/);
+  await assert.rejects(shop.update({ id: "a", set: { price: 1 }, if_match: undefined as never }), /if_match is empty/);
   assert.equal(sent.length, 0);
 });

@@ -6,17 +6,15 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::duplicates::state::HIDDEN;
-use omma_common::filter::{exists, is_in};
+use omma_common::filter::exists;
 use omma_common::schema::FieldView;
-use omma_proto::attributes::{boolean, float, integer, string};
 use omma_proto::v1::Filter;
-use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::filter::Condition;
 
 use crate::context::Context;
 use crate::reads::count::count;
 use crate::router::GroupReader;
 use crate::validate::filter::{attributes, leaves};
+use crate::validate::mistyped::with_other_type;
 
 /// Most attributes that one request looks up.
 const MOST: usize = 16;
@@ -42,27 +40,6 @@ async fn mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let counts = join_all(Vec::from_iter(others.into_iter().map(|other| image_count(reader, Some(other))))).await;
     let found = names.into_iter().zip(counts).filter_map(|(name, count)| (count > Some(0)).then_some(name));
     BTreeSet::from_iter(found).into_iter().collect()
-}
-
-/// The attribute of a comparison, and the same comparison with numbers or bools for its strings, or the other way round.
-pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
-    let (name, values) = match condition {
-        Condition::Equals(one) => (&one.attribute, one.value.as_slice()),
-        Condition::In(list) => (&list.attribute, &list.values[..]),
-        _ => return None,
-    };
-    let other = |kind: &Kind| match kind {
-        Kind::StringValue(text) => {
-            let fraction = text.parse().ok().filter(|number: &f64| number.is_finite()).map(float);
-            text.parse().ok().map(integer).or(fraction).or(text.parse().ok().map(boolean))
-        }
-        Kind::IntegerValue(number) => Some(string(number.to_string())),
-        Kind::FloatValue(number) => Some(string(number.to_string())),
-        Kind::BoolValue(truth) => Some(string(truth.to_string())),
-        _ => None,
-    };
-    let others = Vec::from_iter(values.iter().flat_map(|value| &value.kind).filter_map(other));
-    (!others.is_empty()).then(|| (name.clone(), is_in(name, others)))
 }
 
 fn hurried(context: &Context) -> Context {

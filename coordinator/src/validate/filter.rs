@@ -196,23 +196,43 @@ fn parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
     validate::at_most(field, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
     let listed = filter.list_parameters.values().map(|list| list.values.len()).sum();
     validate::at_most(field, ["has", "values in its parameters"], listed, "filter values", MAX_FILTER_VALUES)?;
-    if let Some(Condition::Text(text)) = &filter.condition {
-        // `brand != '$brand'` would hold for all images.
-        let mut quoted = text.split(['\'', '"']).skip(1).filter_map(|part| part.strip_prefix('$'));
-        if let Some(name) =
-            quoted.find(|name| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name))
-        {
-            return Err(ApiError::field(
-                field,
-                format!("has quotation marks around the parameter ${name:.40}: remove them"),
-            ));
-        }
+    // `brand != '$brand'` would hold for all images.
+    let is_given = |name: &&str| filter.parameters.contains_key(*name) || filter.list_parameters.contains_key(*name);
+    if let Some(Condition::Text(text)) = &filter.condition
+        && count > 0
+        && let Some(name) = quoted_names(text).find(is_given)
+    {
+        let problem = format!(
+            "has quotation marks around the parameter ${name:.40}: remove them, and make the whole value a parameter"
+        );
+        return Err(ApiError::field(field, problem));
     }
     match filter.condition {
         Some(Condition::Text(_)) => Ok(()),
         _ if count == 0 => Ok(()),
         _ => Err(ApiError::field(field, "has parameters, but no text: put them beside the text that names them")),
     }
+}
+
+/// What each `$` within quotation marks may have been meant to name. Letters may follow the name there, so each beginning counts.
+fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
+    const LONGEST: usize = 32;
+    let (mut quote, mut is_escaped) = (None, false);
+    let signs = text.bytes().enumerate().filter(move |(_, byte)| {
+        match (quote, *byte) {
+            _ if std::mem::take(&mut is_escaped) => {}
+            (Some(_), b'\\') => is_escaped = true,
+            (Some(open), byte) if open == byte => quote = None,
+            (None, b'\'' | b'"' | b'`') => quote = Some(*byte),
+            _ => {}
+        }
+        quote.is_some() && *byte == b'$'
+    });
+    signs.flat_map(move |(at, _)| {
+        let rest = &text[at + 1..];
+        let length = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
+        (1..length.min(LONGEST)).chain([length]).map(move |end| &rest[..end])
+    })
 }
 
 fn attribute(field: &str, name: &str) -> Result<(), ApiError> {

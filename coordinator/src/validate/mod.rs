@@ -4,6 +4,7 @@ mod attributes;
 mod fields;
 pub(crate) mod filter;
 mod images;
+pub(crate) mod mistyped;
 mod projection;
 mod reads;
 mod terms;

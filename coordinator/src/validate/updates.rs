@@ -73,6 +73,9 @@ fn condition(given: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     check_size(given)?;
     let parsed = filter::read("condition", given)?;
     check_size(parsed.as_ref())?;
+    if given.is_some() && parsed.is_none() {
+        return Err(ApiError::field("condition", "is empty, so it would hold for every image: leave it out"));
+    }
     if parsed.as_ref().is_some_and(asks_for_hidden) {
         return Err(ApiError::field("condition", format!("has {HIDDEN}, which depends on other images: leave it out")));
     }

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from omma import _updates
-from omma._filters import Filter, to_filter
+from omma._filters import Filter, to_filter, to_part
 from omma._outage import FATAL_REASONS
 from omma._proto import api_pb2 as pb
 from omma._reports import EFFECTS
@@ -17,7 +17,7 @@ from omma._settings import new_request_id
 from omma._sources import Table
 from omma._values import check_text
 from omma._sync._calls import CollectionCalls, warn_about_filter
-from omma.errors import OmmaError, from_status
+from omma.errors import OmmaError, from_status, invalid_argument
 from omma.results import Effect, Failure, Report
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ class CollectionAttributes(CollectionCalls):
         *,
         remove: str | Iterable[str] = (),
         remove_others: bool = False,
-        if_match: str = "",
+        if_match: str | None = None,
         condition: Filter | None = None,
     ) -> Effect:
         """Sets attributes of one image: `update_attributes("a.jpg", {"price": 9.5})`. Returns `replaced` or `unchanged`.
@@ -48,11 +48,13 @@ class CollectionAttributes(CollectionCalls):
         Raises NotFoundError if there is no such image, and PreconditionError with the reason `IMAGE_CHANGED` or
         `CONDITION_NOT_MET`.
         """
+        if if_match == "":
+            raise invalid_argument("if_match= is empty, which would be no condition")
         update = pb.AttributeUpdate(
             id=check_text("the id", id),
             remove_others=remove_others,
-            if_match=check_text("if_match=", if_match),
-            condition=to_filter(condition),
+            if_match=None if if_match is None else check_text("if_match=", if_match),
+            condition=to_part(condition),
             **_updates.change(attributes, remove),
         )
         [result] = self._update([update])
@@ -105,7 +107,8 @@ class CollectionAttributes(CollectionCalls):
         Returns the number of changed images, and warns of those that would have had too many attributes.
 
         - `all_images`: confirms that there is no filter.
-        - `allow_unknown_attributes`: confirms a filter such as `not exists(seen)` although no image has that attribute.
+        - `allow_unknown_attributes`: confirms a filter such as `not exists(seen)` although no image has that attribute,
+          or a negated comparison with values of another type.
         """
         request = pb.UpdateMatchingImagesRequest(
             collection=self.name,

@@ -24,7 +24,7 @@ use crate::reads::count::count;
 use crate::reads::{hidden, unknown_attributes};
 use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
-use crate::validate::{filter, updates};
+use crate::validate::{filter, mistyped, updates};
 
 /// Longest wait for the job's end.
 const MAX_WAIT: Duration = Duration::from_secs(2);
@@ -40,7 +40,9 @@ pub(crate) async fn delete_matching_images(
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
     let reader = GroupReader { context: &context, collection: &collection, freshness: &freshness };
-    check_negated(reader, wanted, |_| request.allow_unknown_attributes).await?;
+    if !request.allow_unknown_attributes {
+        check_negated(reader, wanted, |_| false).await?;
+    }
     let (filter, time) = (hidden::resolve(reader, Some(wanted.clone())).await?, Some(SystemTime::now().into()));
     let start = Command::StartDeletion(StartDeletion { collection_uid: collection.entry.uid, filter, time });
     let started = propose(&context, Some(&identity), start).await?.map_err(|why| refused(why, &request.collection))?;
@@ -70,8 +72,9 @@ pub(crate) async fn update_matching_images(
         if request.set.contains_key(&collection.entry.expiry_attribute) {
             check_safe(collection.schema(), wanted)?;
         }
-        check_negated(reader, wanted, |name| request.allow_unknown_attributes || request.set.contains_key(name))
-            .await?;
+        if !request.allow_unknown_attributes {
+            check_negated(reader, wanted, |name| request.set.contains_key(name)).await?;
+        }
     }
     update.condition = hidden::resolve(reader, wanted.clone()).await?;
     let update = MatchingUpdate { update: Some(update), limits: Some(updates::limits_of_image(limits)) };
@@ -120,34 +123,33 @@ fn demands(wanted: &pb::Filter, name: &str) -> bool {
     }
 }
 
-/// Refuses a filter that holds because an attribute is probably misspelt, or its value mistyped, unless the attribute `is_meant`.
+/// Refuses a filter that holds because an attribute is probably misspelt, or its value mistyped. No image need have one that
+/// the job `is_setting`.
 async fn check_negated(
     reader: GroupReader<'_>,
     wanted: &pb::Filter,
-    is_meant: impl Fn(&str) -> bool,
+    is_setting: impl Fn(&str) -> bool,
 ) -> Result<(), ApiError> {
     let count = async |wanted: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(wanted), &[], 0).await?.image_count);
     if filter::leaves(wanted).iter().any(|leaf| matches!(leaf, (Condition::Ids(_), true)))
-        && !is_meant("id")
+        && !is_setting("id")
         && count(&exists("id")).await? > 0
     {
         let problem = "negates a condition on the images' ids, but some have an attribute of that name: write `id` in back-quotes \
                        for the attribute, or set allow_unknown_attributes";
         return Err(ApiError::field("filter", problem));
     }
-    let negated = filter::leaves(wanted).into_iter().filter(|(_, is_negated)| *is_negated);
-    for (attribute, other) in Vec::from_iter(negated.filter_map(|(leaf, _)| unknown_attributes::with_other_type(leaf)))
-    {
-        // An update may be there to correct the type.
-        if !is_meant(&attribute) && count(&all_of([wanted.clone(), other])).await? > 0 {
+    for (attribute, incomparable) in mistyped::under_negations(wanted) {
+        if count(&all_of([wanted.clone(), incomparable])).await? > 0 {
             let problem = format!(
-                "would not spare the images that have those values of {attribute:?} with another type: add or remove the quotes"
+                "negates a condition on {attribute:?}, which holds for all images whose value has another type: add or remove the \
+                 quotes, or list a value of each type"
             );
             return Err(ApiError::field("filter", problem).with("attribute", attribute));
         }
     }
     for attribute in &filter::attributes(wanted, true) {
-        if is_meant(attribute) || count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
+        if is_setting(attribute) || count(&exists(attribute)).await? > 0 || count(wanted).await? == 0 {
             continue;
         }
         let problem = format!(

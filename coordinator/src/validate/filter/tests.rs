@@ -106,6 +106,7 @@ fn a_text_is_one_part_and_a_parameter_is_one_value() {
         (text("$name = 1", [("name", string("a"))]), "expected the name"),
         (text("a = $list", [("list", strings(["a"]))]), "found a list"),
         (text("a != '$name'", [("name", string("a"))]), "quotation marks"),
+        (text("a != 'it\\'s $names'", [("name", string("a"))]), "quotation marks"),
         (text("id = 5", []), "write `id`"),
         (not(text("", [])), "empty text"),
         (any_of([exists("a"), text("", [])]), "empty text"),
