@@ -8,6 +8,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::Schema;
+use omma_common::schema::built_in::LAST_RESERVED;
 use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
 use prost::Message;
@@ -132,9 +133,7 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     all.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
     let (mut images, mut last, mut bytes) = (Vec::new(), Bytes::new(), 0);
     for listed in all {
-        bytes += listed.image.as_ref().map_or(0, |image| {
-            pages::bytes_of(image) + pages::overhead(&image.values) + NAME_BYTES * image.values.len()
-        });
+        bytes += listed.image.as_ref().map_or(0, bytes_in_answer);
         let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());
         if is_full || end.as_ref().is_some_and(|end| listed.sort_key > *end) {
             return (images, Some(last));
@@ -143,6 +142,13 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
         images.extend(listed.image);
     }
     (images, end.map(|_| last))
+}
+
+/// At least the room that a stored image takes on a page.
+fn bytes_in_answer(image: &GroupImage) -> usize {
+    // The numbers of embeddings are stored in 16 bits, and sent in 32.
+    let of_added_fields: usize = image.values.range(LAST_RESERVED + 1..).map(|(_, value)| value.len()).sum();
+    pages::bytes_of(image) + of_added_fields + pages::overhead(&image.values) + NAME_BYTES * image.values.len()
 }
 
 #[cfg(test)]

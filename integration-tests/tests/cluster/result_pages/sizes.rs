@@ -80,3 +80,20 @@ async fn large_answers_come_in_parts() -> Result<()> {
     );
     Ok(omma.delete_collection(NAME).await?)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn embeddings_count_with_the_size_in_which_they_are_sent() -> Result<()> {
+    let (client, collection) = (Cluster::shared().await?.client()?, "long-embeddings".to_owned());
+    client.create(&collection, Some(8192)).await?;
+    let images = (0..140).map(|n| image_from_embedding(n.to_string(), unit_vector(&mut generator(0, n), 8192)));
+    client.store(&collection, images.collect(), PATIENCE).await?;
+    let list = ListImagesRequest {
+        collection: collection.clone(),
+        page_size: 1000,
+        include_embeddings: true,
+        ..Default::default()
+    };
+    ensure!(ImageServiceClient::new(client.channel()).list_images(list).await?.get_ref().images.len() > 100);
+    client.collections().delete_collection(DeleteCollectionRequest { collection, ..Default::default() }).await?;
+    Ok(())
+}
