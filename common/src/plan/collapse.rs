@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
 use omma_proto::internal::v1::Shown;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
@@ -31,41 +32,40 @@ impl Collapser {
         self
     }
 
-    /// Admits and counts the next hit, unless its value is full. A hit without a value is admitted.
-    /// A list of strings counts for each of its strings.
-    pub fn try_admit(&mut self, value: Option<&AttributeValue>) -> bool {
-        self.admit(value, usize::MAX)
+    /// Admits and counts the next hit, unless one of its [`value_fingerprints`] is full. A hit without any is admitted.
+    pub fn try_admit(&mut self, values: &[u8]) -> bool {
+        self.admit(unpack(values), usize::MAX)
     }
 
     /// As [`Collapser::try_admit`], for a shard group, which sees only some of the hits: refuses only those that are
     /// refused whatever the others are. So a hit with several values does not count. If another group fills one of its
     /// values, the rest stay free.
-    pub fn try_admit_partial(&mut self, value: Option<&AttributeValue>) -> bool {
-        self.admit(value, 1)
+    pub fn try_admit_partial(&mut self, values: &[u8]) -> bool {
+        self.admit(unpack(values), 1)
     }
 
     /// Whether all values of a hit are free. It then counts for them, if there are at most `most_values`.
-    fn admit(&mut self, value: Option<&AttributeValue>, most_values: usize) -> bool {
-        let names = value_fingerprints(value);
-        let free = names.iter().all(|name| self.kept.get(name).is_none_or(|kept| *kept < self.most));
-        if free && names.len() <= most_values {
-            names.into_iter().for_each(|name| *self.kept.entry(name).or_default() += 1);
+    fn admit(&mut self, values: &[Fingerprint], most_values: usize) -> bool {
+        let free = !values.iter().any(|value| self.is_full(value));
+        if free && values.len() <= most_values {
+            values.iter().for_each(|value| *self.kept.entry(*value).or_default() += 1);
         }
         free
     }
 
+    fn is_full(&self, value: &Fingerprint) -> bool {
+        self.kept.get(value).is_some_and(|kept| *kept >= self.most)
+    }
+
     /// Those values of a hit that already have all their hits.
     pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
-        let is_full = |value: &AttributeValue| {
-            self.kept.get(&fingerprint(value_key(value))).is_some_and(|kept| *kept >= self.most)
-        };
-        single_values(value).into_iter().filter(is_full).collect()
+        single_values(value).into_iter().filter(|value| self.is_full(&fingerprint(value_key(value)))).collect()
     }
 }
 
-/// Those of the values for which a hit counts.
-pub fn value_fingerprints(value: Option<&AttributeValue>) -> Vec<Fingerprint> {
-    single_values(value).iter().map(value_key).map(fingerprint).collect()
+/// The packed fingerprints of the values for which a hit counts. A list of strings counts for each of its strings.
+pub fn value_fingerprints(value: Option<&AttributeValue>) -> Bytes {
+    single_values(value).iter().map(value_key).flat_map(fingerprint).collect()
 }
 
 fn single_values(value: Option<&AttributeValue>) -> Vec<AttributeValue> {
@@ -107,7 +107,7 @@ mod tests {
             (None, true),
             (None, true),
         ] {
-            assert_eq!(hits.try_admit(value.as_ref()), kept, "{value:?}");
+            assert_eq!(hits.try_admit(&value_fingerprints(value.as_ref())), kept, "{value:?}");
         }
         assert_eq!(hits.full_among(list(&["7", "5"]).as_ref()), single_values(list(&["5"]).as_ref()));
     }

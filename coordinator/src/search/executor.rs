@@ -29,6 +29,8 @@ use crate::validate::{self, filter};
 
 /// Most plans whose stages run at once, for which thumbnails or embeddings are in memory.
 const STAGED_AT_ONCE: usize = 4;
+/// Hits that are grouped by more bytes of fingerprints take milliseconds to merge, so that happens outside the async workers.
+const MANY_GROUPED_BYTES: usize = 64 << 10;
 
 /// What a request asks for besides its queries.
 #[derive(Debug, Clone, Copy)]
@@ -140,19 +142,25 @@ async fn retrieve(
     let field_ids =
         if options.include_attributes { Parts::default().field_ids(reader.collection.schema()) } else { Vec::new() };
     loop {
-        let open = Vec::from_iter(merges.iter_mut().filter(|merge| !merge.is_complete()));
-        if open.is_empty() {
+        let queries = Vec::from_iter(merges.iter().filter(|merge| !merge.is_complete()).map(Merge::next_query));
+        if queries.is_empty() {
             report.searching = begun.elapsed();
             return Ok((merges.into_iter().map(Merge::into_ranking).collect(), report));
         }
-        let queries = open.iter().map(|merge| merge.next_query()).collect();
         let request = node::SearchGroupRequest { queries, field_ids: field_ids.clone(), ..Default::default() };
         let answers = GroupReader { context: &for_groups(reader, options), ..reader }
             .all(&request, options.allow_partial)
             .await?;
         let answered = Instant::now();
-        let mut groups = report.add(answers, open.len(), options.allow_partial)?;
-        open.into_iter().for_each(|merge| merge.add(groups.iter_mut().filter_map(Iterator::next).collect()));
+        let mut groups = report.add(answers, request.queries.len(), options.allow_partial)?;
+        let hits = groups.iter().flat_map(IntoIter::as_slice).flat_map(|found| &found.hits);
+        let is_quick = hits.map(|hit| hit.collapsed_by.len()).sum::<usize>() <= MANY_GROUPED_BYTES;
+        let add = move || {
+            let open = merges.iter_mut().filter(|merge| !merge.is_complete());
+            open.for_each(|merge| merge.add(groups.iter_mut().filter_map(Iterator::next).collect()));
+            merges
+        };
+        merges = if is_quick { add() } else { reader.context.compute(add).await? };
         report.merging += answered.elapsed();
     }
 }

@@ -1,13 +1,11 @@
 //! The best hits of one query over all groups. Pure.
 //!
 //! If a query collapses its hits, the groups may send many that are refused here, and so too few others. A group's answer says
-//! nothing about images behind its last hit. So hits are only taken up to there, and the groups are asked again, without the
-//! values that are full. Each round adds at least one hit. All other queries need one round.
+//! nothing about images behind its last hit. So hits are only taken up to there, and the groups are asked again, with the
+//! values of those, as for a further page. Each round adds at least one hit. All other queries need one round.
 
-use omma_common::filter::{all_of, is_in, not};
 use omma_common::plan::{self, Collapser, by_rank};
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
-use omma_proto::v1::AttributeValue;
 
 use super::plan::Ranking;
 
@@ -17,8 +15,6 @@ pub(super) struct Merge {
     query: GroupQuery,
     ranking: Ranking,
     collapser: Collapser,
-    /// The values that have all their hits.
-    full: Vec<AttributeValue>,
     is_complete: bool,
 }
 
@@ -27,7 +23,7 @@ impl Merge {
         let collapser =
             Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize))
                 .after(query.shown.as_ref());
-        Self { is_complete: query.limit == 0, query, ranking: Ranking::default(), collapser, full: Vec::new() }
+        Self { is_complete: query.limit == 0, query, ranking: Ranking::default(), collapser }
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -37,9 +33,10 @@ impl Merge {
     /// What to ask each group next.
     pub(super) fn next_query(&self) -> GroupQuery {
         let mut query = self.query.clone();
-        if let Some(collapse) = self.query.collapse.as_ref().filter(|_| !self.full.is_empty()) {
-            query.filter =
-                Some(all_of(query.filter.into_iter().chain([not(is_in(&collapse.attribute, self.full.clone()))])));
+        if !self.ranking.hits.is_empty() {
+            let shown = query.shown.get_or_insert_default();
+            let known = self.ranking.hits.iter().flat_map(|hit| &hit.collapsed_by);
+            shown.values = shown.values.iter().chain(known).copied().collect();
         }
         query
     }
@@ -68,9 +65,7 @@ impl Merge {
 
     /// Keeps the next best hit, if there is room for it.
     fn offer(&mut self, hit: GroupHit) {
-        let value = hit.collapsed_by.as_ref();
-        if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(value) {
-            self.full.extend(self.collapser.full_among(value));
+        if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(&hit.collapsed_by) {
             // Even a hit with a full value must be named: it may have another value by the next round.
             self.query.excluded_ids.push(hit.id.clone());
             self.ranking.hits.push(hit);

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::schema::image::scalars;
@@ -17,7 +18,7 @@ use crate::router::GroupReader;
 pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
     /// See `GroupHit.collapsed_by`.
-    pub(super) collapsed_by: Option<pb::AttributeValue>,
+    pub(super) collapsed_by: Bytes,
     /// Its attributes and fields. They are only decoded if it fits on the page.
     pub(super) values: Values,
 }

@@ -169,7 +169,7 @@ fn take_turns(interests: &[Interest], found: Vec<Vec<PageHit>>, k: usize) -> Vec
         if hits.len() == k || left.iter().all(|hits| hits.len() == 0) {
             break;
         }
-        let is_new = |one: &PageHit| seen.insert(one.hit.id.clone()) && groups.try_admit(one.collapsed_by.as_ref());
+        let is_new = |one: &PageHit| seen.insert(one.hit.id.clone()) && groups.try_admit(&one.collapsed_by);
         hits.extend(left[turn].find(is_new).map(|hit| (&interests[turn], hit)));
     }
     hits

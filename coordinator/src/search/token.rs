@@ -9,7 +9,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::plan::shown::{fingerprint, unpack};
-use omma_common::plan::value_fingerprints;
 use omma_proto::internal::v1::Shown;
 use omma_proto::v1 as pb;
 use prost::Message;
@@ -94,7 +93,7 @@ impl PageToken {
         let (mut ids, mut values) = (Vec::from(ids), Vec::from(values));
         for PageHit { hit, collapsed_by, .. } in hits {
             ids.extend(fingerprint(&hit.id));
-            values.extend(value_fingerprints(collapsed_by.as_ref()).as_flattened());
+            values.extend(collapsed_by);
         }
         let shown = (unpack(&values).len() <= MAX_VALUES).then(|| Shown { ids: ids.into(), values: values.into() });
         URL_SAFE_NO_PAD.encode(Self { shown, ..self }.encode_to_vec())
@@ -103,6 +102,7 @@ impl PageToken {
 
 #[cfg(test)]
 mod tests {
+    use omma_common::plan::value_fingerprints;
     use omma_proto::attributes::strings;
 
     use super::*;
@@ -111,7 +111,7 @@ mod tests {
     fn the_limit_of_pages_is_an_error_and_not_their_end() {
         let (first, limits) = (PageToken { collection_uid: 7, search: vec![1], shown: None }, Limits::default());
         for (values, pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {
-            let tags = Some(strings((0..values).map(|n| n.to_string())));
+            let tags = value_fingerprints(Some(&strings((0..values).map(|n| n.to_string()))));
             let hits =
                 vec![PageHit { hit: pb::Hit::default(), collapsed_by: tags, values: Default::default() }; limits.max_k];
             let last = (0..pages).fold(String::new(), |text, _| first.clone().at(&text, &limits).unwrap().after(&hits));

@@ -225,9 +225,9 @@ pub struct GroupHit {
     /// Of the requested fields, by their ids.
     #[prost(btree_map = "uint32, bytes", tag = "5")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
-    /// Its value of the attribute of the Collapse.
-    #[prost(message, optional, tag = "6")]
-    pub collapsed_by: ::core::option::Option<super::super::v1::AttributeValue>,
+    /// The fingerprints of its values of the attribute of the Collapse, as in Shown.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub collapsed_by: ::prost::bytes::Bytes,
 }
 impl ::prost::Name for GroupHit {
     const NAME: &'static str = "GroupHit";

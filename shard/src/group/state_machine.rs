@@ -41,10 +41,15 @@ pub enum StateError {
     /// The answer does not fit into a message.
     #[error("the answer would be too large: ask for less at a time")]
     TooLarge,
+    /// Grouping the hits of a search has taken longer than it may.
+    #[error(
+        "grouping the hits takes more than {0:?}: ask for fewer, lower the accuracy, or narrow the search by a filter"
+    )]
+    TooSlow(std::time::Duration),
     /// The snapshot of a backup has expired.
     #[error(
         "the backup's snapshot has expired, because nobody read it for two minutes, or its node restarted or \
-         needed the memory: back up the group again"
+         needed the memory or the disk space: back up the group again"
     )]
     BackupExpired,
     /// Too many backups of the group are running.

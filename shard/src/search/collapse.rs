@@ -1,14 +1,20 @@
 //! Limits the hits for each value of an attribute.
 
 use std::borrow::Cow;
+use std::time::{Duration, Instant};
 
 use omma_common::attribute_keys::value_key;
 use omma_common::filter::is_in;
-use omma_common::plan::Collapser;
+use omma_common::plan::{Collapser, value_fingerprints};
 use omma_proto::internal::v1::Collapse;
 
 use super::retrieve::{Candidate, Search, sort};
 use crate::group::state_machine::StateError;
+
+/// A round that finds no hit doubles the candidates of the next one, up to so many.
+const MOST_CANDIDATES: usize = 4096;
+/// After this time no further round begins. Meanwhile the snapshot keeps the writes of all tenants in memory.
+const MAX_TIME: Duration = Duration::from_secs(5);
 
 impl Search<'_> {
     /// The hits, at most `max_hits` for each value on all pages. Hits with several values do not count towards that: see
@@ -18,20 +24,24 @@ impl Search<'_> {
         let mut values = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
         let (mut scope, mut kept, wanted) =
             (Cow::Borrowed(&self.selected.scope), Vec::new(), self.query.limit as usize);
-        loop {
-            let found = self.best(&scope)?;
+        let (mut depth, begun) = (self.limit, Instant::now());
+        while begun.elapsed() < MAX_TIME {
+            let (found, before) = (self.best(&scope, depth)?, kept.len());
             let (seen, mut full) = (Vec::from_iter(found.iter().map(|candidate| candidate.doc)), Vec::new());
             for candidate in found {
-                let collapsed_by = self.snapshot.attributes(candidate.doc)?.remove(attribute);
-                let is_admitted =
-                    !self.shown.contains(&candidate.id) && values.try_admit_partial(collapsed_by.as_ref());
-                full.extend(values.full_among(collapsed_by.as_ref()));
+                let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
+                let collapsed_by = value_fingerprints(value.as_ref());
+                let is_admitted = !self.shown.contains(&candidate.id) && values.try_admit_partial(&collapsed_by);
+                full.extend(values.full_among(value.as_ref()));
                 kept.extend(is_admitted.then_some(Candidate { collapsed_by, ..candidate }));
             }
-            if seen.len() < self.limit || kept.len() >= wanted {
+            if seen.len() < depth || kept.len() >= wanted {
                 sort(&mut kept);
                 kept.truncate(wanted);
                 return Ok(kept);
+            }
+            if kept.len() == before {
+                depth = (2 * depth).min(MOST_CANDIDATES).max(depth);
             }
             if let Cow::Borrowed(_) = scope {
                 scope = Cow::Owned(self.selected.narrowable());
@@ -42,10 +52,11 @@ impl Search<'_> {
                 allowed.remove_keys(seen.into_iter());
                 // An image that has got a full value since the snapshot is left out, as it would be a moment later.
                 self.snapshot
-                    .select_now(&is_in(attribute, full))
+                    .select_now(&is_in(attribute, full))?
                     .iter()
                     .for_each(|of_full| allowed.remove_all(of_full));
             }
         }
+        Err(StateError::TooSlow(MAX_TIME))
     }
 }

@@ -42,7 +42,7 @@ pub fn answer(state: &ImageState, reading: Reading, query: &GroupQuery) -> Resul
     let search = Search::new(&snapshot, query, &selected);
     let mut best = match &query.collapse {
         Some(collapse) => search.collapsed(collapse)?,
-        None => search.unshown(search.best(&selected.scope)?, query.limit),
+        None => search.unshown(search.best(&selected.scope, search.limit)?, query.limit),
     };
     let own = search.own_hits(&mut best)?;
     let mut bytes = 0;

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::{self, Score};
 use omma_common::plan::shown::ShownIds;
@@ -13,7 +14,6 @@ use omma_common::vector;
 use omma_index::AllowList;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{Fusion, GroupQuery, Signal};
-use omma_proto::v1::AttributeValue;
 
 use super::select::Selected;
 use crate::group::state_machine::StateError;
@@ -32,7 +32,7 @@ pub(super) struct Candidate {
     pub(super) scores: Vec<Option<Score>>,
     pub(super) fused: Score,
     /// See `GroupHit.collapsed_by`.
-    pub(super) collapsed_by: Option<AttributeValue>,
+    pub(super) collapsed_by: Bytes,
 }
 
 /// One query on one snapshot.
@@ -72,10 +72,10 @@ impl<'a> Search<'a> {
         candidates.into_iter().filter(|one| !self.shown.contains(&one.id)).take(most as usize).collect()
     }
 
-    /// The best images of `scope` by the fusion, the best first.
-    pub(super) fn best(&self, scope: &Scope) -> Result<Vec<Candidate>, StateError> {
+    /// The `limit` best images of `scope` by the fusion, the best first.
+    pub(super) fn best(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
         let (signals, boost) = (&self.fusion.signals, self.fusion.boost.map(|boost| boost as usize));
-        let depth = if signals.len() > 1 { 2 * self.limit + SPARE_CANDIDATES } else { self.limit };
+        let depth = if signals.len() > 1 { 2 * limit + SPARE_CANDIDATES } else { limit };
         // So boosted images are found even if many others are equally near, and the others still follow.
         let (boosted, mut found) = (boost.and_then(|boost| self.selected.within(scope, boost)), BTreeMap::new());
         for scope in std::iter::once(scope).chain(&boosted) {
@@ -85,7 +85,7 @@ impl<'a> Search<'a> {
         let lacking = Vec::from_iter(inputs.filter(|_| signals.len() > 1).chain(boost));
         let mut best = found.into_values().map(|one| self.fused(one, &lacking)).collect::<Result<Vec<_>, _>>()?;
         sort(&mut best);
-        best.truncate(self.limit);
+        best.truncate(limit);
         Ok(best)
     }
 
@@ -129,7 +129,7 @@ impl<'a> Search<'a> {
     fn retrieve(&self, at: usize, scope: &Scope, k: usize, least: f32) -> Result<Vec<Candidate>, StateError> {
         let candidate = |doc, id, score| {
             let scores = (0..self.knn.len()).map(|other| (other == at).then_some(score)).collect();
-            Candidate { doc, id, scores, fused: score, collapsed_by: None }
+            Candidate { doc, id, scores, fused: score, collapsed_by: Bytes::new() }
         };
         if let Some(Some((field, embedding))) = self.knn.get(at) {
             let query = Nearest { field: *field, embedding, k, least, accuracy: self.query.accuracy.unwrap_or(1.0) };

@@ -2,9 +2,6 @@
 
 use omma_proto::attributes::strings;
 use omma_proto::internal::v1::Collapse;
-use omma_proto::v1::Filter;
-use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::filter::Condition;
 use proptest::prelude::*;
 
 use super::*;
@@ -14,38 +11,19 @@ fn images() -> impl Strategy<Value = Vec<GroupHit>> {
     let hit = |(i, (score, tags)): (usize, (f32, Vec<String>))| GroupHit {
         id: i.to_string(),
         score,
-        collapsed_by: Some(strings(tags)),
+        collapsed_by: plan::value_fingerprints(Some(&strings(tags))),
         ..Default::default()
     };
     prop::collection::vec(image, 0..80).prop_map(move |all| all.into_iter().enumerate().map(hit).collect())
 }
 
-/// Evaluates the conditions that a merge sends.
-fn satisfies(hit: &GroupHit, filter: &Filter) -> bool {
-    match filter.condition.as_ref().unwrap() {
-        Condition::AllOf(list) => list.filters.iter().all(|filter| satisfies(hit, filter)),
-        Condition::Not(filter) => !satisfies(hit, filter),
-        Condition::In(condition) => {
-            let Some(Kind::StringListValue(tags)) = &hit.collapsed_by.as_ref().unwrap().kind else { unreachable!() };
-            let is_tag = |kind: &Kind| matches!(kind, Kind::StringValue(text) if tags.values.contains(text));
-            condition.values.iter().filter_map(|value| value.kind.as_ref()).any(is_tag)
-        }
-        other => panic!("{other:?}"),
-    }
-}
-
 /// The best of `hits` that `admit` lets in.
-fn best(
-    mut hits: Vec<GroupHit>,
-    query: &GroupQuery,
-    admit: fn(&mut Collapser, Option<&AttributeValue>) -> bool,
-) -> Vec<GroupHit> {
-    hits.retain(|hit| {
-        query.filter.iter().all(|filter| satisfies(hit, filter)) && !query.excluded_ids.contains(&hit.id)
-    });
+fn best(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapser, &[u8]) -> bool) -> Vec<GroupHit> {
+    hits.retain(|hit| !query.excluded_ids.contains(&hit.id));
     hits.sort_by(by_rank);
-    let mut values = Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize));
-    hits.into_iter().filter(|hit| admit(&mut values, hit.collapsed_by.as_ref())).take(query.limit as usize).collect()
+    let mut values = Collapser::new(query.collapse.as_ref().map_or(usize::MAX, |collapse| collapse.max_hits as usize))
+        .after(query.shown.as_ref());
+    hits.into_iter().filter(|hit| admit(&mut values, &hit.collapsed_by)).take(query.limit as usize).collect()
 }
 
 proptest! {

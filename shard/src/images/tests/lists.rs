@@ -105,7 +105,10 @@ fn collapse(history: &mut History, state: &ImageState, filter: &Filter, name: &s
     all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
     let without: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
     let mut values = Collapser::new(most);
-    all.retain(|(_, id)| !without.contains(id) && values.try_admit_partial(history.model[*id].1.get(name)));
+    all.retain(|(_, id)| {
+        !without.contains(id)
+            && values.try_admit_partial(&omma_common::plan::value_fingerprints(history.model[*id].1.get(name)))
+    });
     let by = Collapse { attribute: name.to_owned(), max_hits: most as u32 };
     let (filter, collapse) = (Some(filter.clone()), Some(by.clone()));
     let query = GroupQuery { filter: filter.clone(), collapse, excluded_ids: without, ..nearest(FIRST, embedding, K) };
