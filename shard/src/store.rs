@@ -11,7 +11,7 @@ mod recovery;
 mod view;
 
 use std::io::ErrorKind;
-use std::ops::Deref;
+use std::ops::{Bound, Deref};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -268,20 +268,25 @@ impl Table {
         self.apply(Batch([(key.as_ref().into(), None)].into()))
     }
 
-    /// Removes all entries whose keys begin with `prefix`; returns their number. Works in batches, so it is not atomic.
-    pub fn remove_prefix(&self, prefix: &[u8]) -> Result<usize, StoreError> {
+    /// Removes all entries whose keys begin with `prefix`; returns their number. Works in batches, so it is not atomic, and calls
+    /// `between` them.
+    pub fn remove_prefix(&self, prefix: &[u8], mut between: impl FnMut()) -> Result<usize, StoreError> {
         const PER_BATCH: usize = 1024;
-        let mut removed = 0;
+        let ((mut from, end), mut removed) = (fjall::util::prefix_to_range(prefix), 0);
         loop {
             let mut batch = Batch::default();
-            for entry in self.prefix(prefix).take(PER_BATCH) {
-                batch.remove(entry?.0);
+            for entry in self.range((from.clone(), end.clone())).take(PER_BATCH) {
+                let key = entry?.0;
+                batch.remove(&key);
+                // Otherwise each batch would pass the tombstones of all earlier ones.
+                from = Bound::Excluded(key);
             }
             if batch.is_empty() {
                 return Ok(removed);
             }
             removed += batch.len();
             self.apply(batch)?;
+            between();
         }
     }
 }

@@ -15,14 +15,15 @@ const OF_IMAGE: usize = 8;
 /// Its key and its digest.
 const OF_EVENT: usize = 2;
 
-/// The cost of a command that has so many `bytes`. An update also rewrites the `attribute_bytes` that an image usually has.
-pub(crate) fn of(command: Option<&Command>, bytes: usize, attribute_bytes: usize) -> usize {
+/// The cost of a command that has so many `bytes`. An update also rewrites the `attribute_bytes` that an image usually has, and
+/// a deletion reads its `image_bytes`.
+pub(crate) fn of(command: Option<&Command>, bytes: usize, (attribute_bytes, image_bytes): (usize, usize)) -> usize {
     let of_record = |record: &PutRecord| {
         OF_IMAGE + OF_EVENT * record.matches.len() + usize::from(record.update.is_some()) * attribute_bytes / 1024
     };
     let keys = match command {
         Some(Command::Put(put)) => put.records.iter().map(of_record).sum(),
-        Some(Command::Delete(delete)) => OF_IMAGE * delete.ids.len(),
+        Some(Command::Delete(delete)) => (OF_IMAGE + image_bytes / 1024) * delete.ids.len(),
         Some(Command::ForgetEvents(forget)) => OF_EVENT * (forget.expired.len() + forget.orphaned.len()),
         _ => 0,
     };

@@ -67,7 +67,8 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         shard.replica.check_leader()?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
-        let applied_index = changes::store(&shard, &header, &request.request_id, request.changes, deadline).await?;
+        let applied_index =
+            changes::store(&self.node, &shard, &header, &request.request_id, request.changes, deadline).await?;
         Ok(ChangeDuplicatesResponse { applied_index })
     }
 

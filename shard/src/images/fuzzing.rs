@@ -33,7 +33,7 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
                 .for_each(|one| drop(one.unwrap_or_else(|e| panic!("{e}"))));
         }
     }
-    table.remove_prefix(&[]).unwrap_or_else(|e| panic!("{e}"));
+    table.remove_prefix(&[], || ()).unwrap_or_else(|e| panic!("{e}"));
 }
 
 /// Decodes a stored record. The first byte selects its type. The rest is decoded as it is, and also with a valid header

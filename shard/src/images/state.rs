@@ -169,12 +169,23 @@ impl ImageState {
         vectors.iter().map(|vector| vector.index.backlog()).max().unwrap_or(0)
     }
 
-    /// Whether changes of a collection wait in memory for a slow read of it.
+    /// Whether changes of a collection wait in memory for a slow read of it, or for the drop of a field.
     pub(crate) fn has_deferred(&self, uid: u64) -> bool {
         let data = self.data();
-        data.collections
-            .live(uid)
-            .is_some_and(|indexes| indexes.is_behind(data.applied()) && indexes.attributes.is_locked())
+        data.collections.live(uid).is_some_and(|indexes| {
+            indexes.is_behind(data.applied()) && (indexes.attributes.is_locked() || indexes.has_deferred_drop())
+        })
+    }
+
+    /// Makes those changes, unless a read is in the way. Blocks.
+    pub(crate) fn try_catch_up(&self, uid: u64) -> Result<(), StateError> {
+        let data = self.data();
+        data.collections.live(uid).map_or(Ok(()), |indexes| indexes.try_catch_up(data.applied()).map(drop))
+    }
+
+    /// Says whose a collection is, so that tenants take turns at the graphs.
+    pub(crate) fn set_tenant(&self, uid: u64, tenant: u64) {
+        self.data().collections.live(uid).inspect(|indexes| indexes.tenant.store(tenant, Ordering::Relaxed));
     }
 
     /// A collection's schema and counts; `None` if this group's log has never named it.

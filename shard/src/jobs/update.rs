@@ -29,7 +29,7 @@ impl Step<'_> {
     pub(super) async fn update(&mut self, MatchingUpdate { update, limits }: MatchingUpdate) -> Result<(), ApiError> {
         let (uid, mut update) = (self.uid, update.unwrap_or_default());
         let filter = Arc::new(self.resolved(&update.condition.take().unwrap_or_default()).await?);
-        let bytes = update.encoded_len() + self.shard.state.mean_attribute_bytes(uid);
+        let bytes = update.encoded_len() + self.shard.state.mean_bytes(uid).0;
         let texts = update.set.values().map(|value| match &value.kind {
             Some(Kind::StringListValue(list)) => list.values.len(),
             _ => 0,

@@ -11,7 +11,7 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{GroupRequestHeader, ImageCommand, ImageOutcome, ImageRefusal, PutRecord, PutRecords};
 use prost::Message;
 
-use super::LocalReplica;
+use super::{LocalReplica, blocking};
 use crate::accounts::write_cost;
 use crate::group::state_machine::StateError;
 use crate::images::command;
@@ -60,6 +60,15 @@ impl LocalReplica {
         })
     }
 
+    async fn catch_up(&self, uid: u64) -> Result<(), StateError> {
+        while self.state.has_deferred(uid) {
+            let state = self.state.clone();
+            blocking(move || state.try_catch_up(uid)).await?;
+            tokio::time::sleep(DEFERRED_POLL).await;
+        }
+        Ok(())
+    }
+
     /// Proposes a command on the images of a collection. Returns its outcome and its log index.
     pub(crate) async fn propose(
         &self,
@@ -87,18 +96,13 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
-        let cost = write_cost::of(command.command.as_ref(), bytes.len(), self.state.mean_attribute_bytes(uid));
+        let cost = write_cost::of(command.command.as_ref(), bytes.len(), self.state.mean_bytes(uid));
         let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));
         drop(command);
         let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);
         let turn = deadline.run("waiting for the tenant's earlier writes", turn).await?;
         if self.state.has_deferred(uid) {
-            let caught_up = async {
-                while self.state.has_deferred(uid) {
-                    tokio::time::sleep(DEFERRED_POLL).await;
-                }
-            };
-            deadline.run("waiting for a slow read of the collection", caught_up).await?;
+            deadline.run("waiting for the collection's attribute index", self.catch_up(uid)).await??;
         }
         // Those writes may have filled the account since this one was admitted.
         if stores {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::metrics::Scrape;
+use omma_common::tenant;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{Metadata, MetadataCommand, MetadataOutcome, Quotas};
 use prost::Message;
@@ -91,6 +92,18 @@ fn by_tenant<'a>(metadata: &'a Metadata, shards: &[LocalReplica], bytes: Measure
     sums
 }
 
+/// Ends the backups of those tenants that keep more of a scarce disk in use than they could store on it. Their snapshots hold the
+/// files of all tenants, so no quota applies.
+fn end_costly_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica]) {
+    let costly =
+        Space { quota_mib: None, ..disk }.overdrafts(|| by_tenant(metadata, shards, ImageState::backup_disk_bytes));
+    for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+        if costly.contains_key(&collection.tenant) {
+            shards.iter().for_each(|shard| shard.state.end_backups(collection.uid));
+        }
+    }
+}
+
 /// Finds the tenants that may store no more here. Runs as long as the node.
 pub(super) async fn measure(node: &Node) {
     let (limits, mut changes) = (node.config.flags.tenants, node.metadata.watch());
@@ -102,9 +115,13 @@ pub(super) async fn measure(node: &Node) {
         let (memory, disk) = (node.config.images.memory.clone(), node.config.disk_space.clone());
         let measured = blocking(move || {
             let (begun, reserve_percent) = (Instant::now(), limits.tenant_reserve_percent);
+            for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
+                shards.iter().for_each(|shard| shard.state.set_tenant(collection.uid, tenant::id(&collection.tenant)));
+            }
             let stored = by_tenant(&metadata, &shards, DISK);
             let (used, free) = (stored.values().sum(), disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve));
             let disk = Space { is_memory: false, used, free, quota_mib: limits.max_tenant_disk_mib, reserve_percent };
+            end_costly_backups(disk, &metadata, &shards);
             let (used, free) = memory.used_and_free().unwrap_or((0, u64::MAX));
             let memory =
                 Space { is_memory: true, used, free, quota_mib: limits.max_tenant_memory_mib, reserve_percent };

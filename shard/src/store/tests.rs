@@ -79,7 +79,7 @@ fn batches_ranges_and_prefixes() {
     table.apply(batch).unwrap();
     assert_eq!(keys(table.prefix(b"a")), [b"a2"]);
     assert_eq!(keys(table.range(b"a".to_vec()..)), [b"a2", b"b1"]);
-    assert_eq!(table.remove_prefix(b"a").unwrap(), 1);
+    assert_eq!(table.remove_prefix(b"a", || ()).unwrap(), 1);
     assert!(table.get("a2").unwrap().is_none() && table.get("b1").unwrap().is_some());
 }
 
@@ -150,7 +150,7 @@ fn compaction_frees_the_space_of_removed_entries() {
         files(&dir.path().join("keyspaces")).iter().map(|file| file.metadata().unwrap().len()).sum::<u64>()
     };
     let full = used_after_compaction();
-    table.remove_prefix(&[0, 0]).unwrap();
+    table.remove_prefix(&[0, 0], || ()).unwrap();
     let left = used_after_compaction();
     assert!(full > 20 << 20 && left < full / 50, "{left} of {full}");
 }
@@ -169,7 +169,7 @@ fn a_view_does_not_change() {
     put("b", "1");
     let view = table.view();
     put("a", "2");
-    table.remove_prefix(b"b").unwrap();
+    table.remove_prefix(b"b", || ()).unwrap();
     assert_eq!((view.get("a").unwrap().unwrap().as_ref(), keys(view.prefix(b"")).len()), (&b"1"[..], 2));
     assert_eq!((table.get("a").unwrap().unwrap().as_ref(), keys(table.prefix(b"")).len()), (&b"2"[..], 1));
     store.drop_table("t").unwrap();

@@ -1,11 +1,12 @@
 //! Reads a table: its current state, or that of one moment.
 
+use std::collections::HashMap;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use fjall::util::prefix_to_range;
 use fjall::{Guard, Keyspace, Readable, Snapshot};
-use lsm_tree::{AbstractTree, Tree};
+use lsm_tree::{AbstractTree, TableId, Tree};
 
 use super::{StoreError, StoreInner, Value};
 
@@ -17,7 +18,8 @@ type ReadRange = dyn Fn(Bound<Value>, Bound<Value>) -> Entries + Send + Sync;
 pub(super) enum Source {
     Current,
     Snapshot(Snapshot),
-    Pinned(Arc<ReadRange>),
+    /// With the ids and sizes of its files.
+    Pinned(Arc<ReadRange>, Arc<[(TableId, u64)]>),
 }
 
 /// A snapshot of a table, or its current state.
@@ -32,19 +34,31 @@ pub struct TableView {
 impl TableView {
     /// The same moment, for a slow reader of ranges. It keeps the memtables and the files of that moment, and no later ones.
     pub fn pinned(self) -> Self {
-        let snapshot = match self.source {
-            Source::Pinned(_) => return self,
-            Source::Snapshot(snapshot) => snapshot,
+        let snapshot = match &self.source {
+            Source::Pinned(..) => return self,
+            Source::Snapshot(snapshot) => snapshot.clone(),
             Source::Current => self.inner.database.snapshot(),
         };
         let seqno = snapshot.seqno();
+        let files = self.files().into();
         // The tree has this version as long as the snapshot exists.
         let version = self.keyspace.tree.get_version_history_lock().get_version_for_snapshot(seqno);
         let read = move |first: Bound<Value>, last: Bound<Value>| -> Entries {
             let entries = Tree::create_internal_range(version.clone(), &(first, last), seqno, None);
             Box::new(entries.map(|entry| Ok(entry.map(|entry| (entry.key.user_key, entry.value))?)))
         };
-        Self { source: Source::Pinned(Arc::new(read)), ..self }
+        Self { source: Source::Pinned(Arc::new(read), files), ..self }
+    }
+
+    /// Approximate size of the files that the table has replaced since this view was pinned. They stay on the disk as long as the view.
+    pub fn replaced_bytes(&self) -> u64 {
+        let Source::Pinned(_, pinned) = &self.source else { return 0 };
+        let current = HashMap::<_, _>::from_iter(self.files());
+        pinned.iter().filter(|(id, _)| !current.contains_key(id)).map(|(_, bytes)| bytes).sum()
+    }
+
+    fn files(&self) -> Vec<(TableId, u64)> {
+        self.keyspace.tree.current_version().iter_tables().map(|file| (file.id(), file.metadata.file_size)).collect()
     }
 
     /// The value at `key`.
@@ -53,7 +67,7 @@ impl TableView {
         let found = match &self.source {
             Source::Current => self.keyspace.get(key),
             Source::Snapshot(snapshot) => snapshot.get(&self.keyspace, key),
-            Source::Pinned(_) => return self.range(key..=key).next().map(|entry| Ok(entry?.1)).transpose(),
+            Source::Pinned(..) => return self.range(key..=key).next().map(|entry| Ok(entry?.1)).transpose(),
         };
         found.map_err(|e| self.inner.error(e))
     }
@@ -67,7 +81,7 @@ impl TableView {
         let entries: Entries = match &self.source {
             Source::Current => Box::new(self.keyspace.range(range).map(Guard::into_inner)),
             Source::Snapshot(snapshot) => Box::new(snapshot.range(&self.keyspace, range).map(Guard::into_inner)),
-            Source::Pinned(read) => read(owned(range.start_bound()), owned(range.end_bound())),
+            Source::Pinned(read, _) => read(owned(range.start_bound()), owned(range.end_bound())),
         };
         let inner = self.inner.clone();
         let mut failed = false;

@@ -13,10 +13,11 @@ use prost::Message;
 use crate::group::state_machine::StateError;
 use crate::images::Snapshot;
 use crate::node::propose::{command_for, put_of};
-use crate::node::{LocalReplica, blocking};
+use crate::node::{LocalReplica, Node};
 
 /// Returns the log index of the changes.
 pub(crate) async fn store(
+    node: &Node,
     shard: &LocalReplica,
     header: &GroupRequestHeader,
     request_id: &str,
@@ -26,7 +27,7 @@ pub(crate) async fn store(
     let (changes, uid) = (Arc::new(changes), header.collection_uid);
     loop {
         let (images, changes) = (shard.state.clone(), changes.clone());
-        let records = blocking(move || {
+        let records = node.compute(node.accounts.client_of(uid), move || {
             let snapshot = images.snapshot_of(uid)?;
             changes.iter().map(|change| record(&snapshot, change)).collect::<Result<_, _>>()
         });

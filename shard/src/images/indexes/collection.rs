@@ -10,7 +10,7 @@ use omma_index::{IndexConfig, IndexError, IndexStats, LiveIndex};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use parking_lot::{Mutex, RwLock};
 
-use super::changes::IndexChange;
+use super::changes::Deferred;
 use super::checkpoint::{Checkpoint, CheckpointExtent};
 use super::checkpoint_store;
 use super::config::ImagesConfig;
@@ -20,12 +20,14 @@ use super::vector::VectorIndex;
 #[derive(Default)]
 pub(crate) struct Indexes {
     pub(in crate::images) uid: u64,
+    /// The client as which it takes turns in maintenance; 0 while that is unknown.
+    pub(in crate::images) tenant: AtomicU64,
     /// A field gets its index with its first embedding.
     pub(in crate::images) vectors: RwLock<BTreeMap<FieldId, Arc<VectorIndex>>>,
     /// It lacks the `deferred` changes: see [`Indexes::attributes_as_of`].
     pub(in crate::images) attributes: RwLock<AttributeIndex>,
-    /// Each with the last log index of its batch, the oldest first.
-    pub(in crate::images) deferred: Mutex<VecDeque<(u64, Vec<IndexChange>)>>,
+    /// The oldest first.
+    pub(in crate::images) deferred: Mutex<VecDeque<Deferred>>,
     /// What the newest checkpoint covers.
     pub(in crate::images) covered: Mutex<CheckpointExtent>,
     /// Approximate number of documents under [`keys::changed_documents`](crate::images::store::keys::changed_documents).
@@ -107,7 +109,7 @@ impl Indexes {
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
         // This does not queue behind a writer that waits for a slow read.
-        (vectors + self.attributes.read_recursive().memory_bytes()) as u64
+        (vectors + self.deferred_bytes() + self.attributes.read_recursive().memory_bytes()) as u64
     }
 
     /// Approximate memory that writing a checkpoint takes besides, in bytes.

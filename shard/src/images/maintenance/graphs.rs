@@ -1,12 +1,13 @@
 //! Rebuilds graphs and writes their checkpoints, on the maintenance thread. Also deletes the tombstones and recorded changes that no restart needs
 //! any more.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use omma_index::{LiveIndex, attributes};
+use rand::seq::SliceRandom;
 
 use super::BATCH_SIZE;
 use crate::group::state_machine::StateError;
@@ -39,10 +40,30 @@ pub(super) fn rebuild(
     Ok(true)
 }
 
-/// Gives all graphs some new images, amid long work. If that fails, it fails again in the next round, which reports it.
+/// Gives all indexes some new images, amid long work. If that fails, it fails again in the next round, which reports it.
 pub(super) fn link_all(data: &ReplicaData) {
-    let all = data.collections.all_live().into_iter().flat_map(|other| other.all_vectors());
-    all.for_each(|other| drop(other.index.link(BATCH_SIZE)));
+    drop(in_turns(data, |collection| {
+        collection.try_catch_up(data.applied())?;
+        let linked = collection.all_vectors().iter().filter_map(|vector| vector.index.link(BATCH_SIZE).ok()).max();
+        Ok(linked == Some(BATCH_SIZE))
+    }));
+}
+
+/// Does `work` on the collections in random order. Once it says that one has more to do, the others of that tenant wait for the
+/// next call. Returns whether any has.
+pub(super) fn in_turns(
+    data: &ReplicaData,
+    mut work: impl FnMut(&Indexes) -> Result<bool, StateError>,
+) -> Result<bool, StateError> {
+    let (mut all, mut busy) = (data.collections.all_live(), HashSet::new());
+    all.shuffle(&mut rand::rng());
+    for collection in all {
+        let tenant = collection.tenant.load(Ordering::Relaxed);
+        if !busy.contains(&tenant) && work(&collection)? {
+            busy.insert(tenant);
+        }
+    }
+    Ok(!busy.is_empty())
 }
 
 /// Has the checkpoint replaced, because it contains embeddings that the graphs no longer know of.
@@ -65,7 +86,7 @@ pub(super) fn write_checkpoint(state: &Inner, data: &ReplicaData, collection: &I
     let indexes: BTreeMap<_, _> =
         schema_of(&stored).fields.keys().filter_map(|id| Some((*id, collection.vector(*id)?))).collect();
     let attributes = |out: &mut dyn Write| {
-        drop(collection.attributes_as_of(data.applied()));
+        drop(collection.attributes_as_of(data.applied()).map_err(std::io::Error::other)?);
         attributes::export(&collection.attributes, out)?;
         // The indexes must not contain records that a crash can still lose.
         state.store.flush().map_err(std::io::Error::other)

@@ -138,36 +138,10 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     state.backups.drop_idle();
     let data = state.data();
     data.remove_retired();
-    let mut busy = false;
-    for collection in data.collections.all_live() {
-        let mut is_busy = false;
-        for vector in collection.all_vectors() {
-            if vector.shorten_if_due(&data.config.memory) {
-                schedule.codes_pause.begin(Instant::now());
-                graphs::outdate_checkpoint(&data, &collection)?;
-            }
-            // Once all are linked, checks whether later images have disconnected earlier ones.
-            is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
-        }
-        busy |= is_busy;
-        // The rest would wait for the same slow read.
-        if !collection.try_catch_up(data.applied()) {
-            continue;
-        }
-        graphs::limit_changes(&data, &collection)?;
-        attributes::compact(&collection.attributes);
-        // New images are added to the graph even if this fails.
-        if schedule.upkeep <= Instant::now()
-            && let Err(error) = rebuild_and_checkpoint(state, &data, &collection, schedule, is_busy)
-        {
-            schedule.upkeep = Instant::now() + RETRY_WAIT;
-            let (group, collection_uid) = (state.group, collection.uid);
-            tracing::error!(group, collection_uid, %error, "cannot update a graph; trying again");
-        }
-    }
+    let mut busy = graphs::in_turns(&data, |collection| maintain(state, &data, collection, schedule))?;
     for uid in data.collections.awaiting_cleanup() {
         for prefix in keys::contents(uid) {
-            data.table.remove_prefix(&prefix)?;
+            remove_prefix(&data, &prefix)?;
         }
         checkpoint::remove(&data.checkpoints, uid)?;
         // Otherwise each restart would look for the records of every collection that was ever dropped.
@@ -180,6 +154,51 @@ fn round(state: &Inner, schedule: &mut Schedule) -> Result<bool, StateError> {
     compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
     release_memory_if_full(&data, &mut schedule.released)?;
     Ok(busy)
+}
+
+/// Gives the graphs of a collection some new images, and does what else is due. Returns whether the graphs have more work.
+fn maintain(
+    state: &Inner,
+    data: &Arc<ReplicaData>,
+    collection: &Indexes,
+    schedule: &mut Schedule,
+) -> Result<bool, StateError> {
+    let mut is_busy = false;
+    for vector in collection.all_vectors() {
+        if vector.shorten_if_due(&data.config.memory) {
+            schedule.codes_pause.begin(Instant::now());
+            graphs::outdate_checkpoint(data, collection)?;
+        }
+        // Once all are linked, checks whether later images have disconnected earlier ones.
+        is_busy |= vector.index.link(BATCH_SIZE)? == BATCH_SIZE || vector.index.verify(BATCH_SIZE)? > 0;
+    }
+    // The rest would wait for the same slow read.
+    if !collection.try_catch_up(data.applied())? {
+        return Ok(is_busy);
+    }
+    graphs::limit_changes(data, collection)?;
+    attributes::compact(&collection.attributes);
+    // New images are added to the graph even if this fails.
+    if schedule.upkeep <= Instant::now()
+        && let Err(error) = rebuild_and_checkpoint(state, data, collection, schedule, is_busy)
+    {
+        schedule.upkeep = Instant::now() + RETRY_WAIT;
+        let (group, collection_uid) = (state.group, collection.uid);
+        tracing::error!(group, collection_uid, %error, "cannot update a graph; trying again");
+    }
+    Ok(is_busy)
+}
+
+/// Removes what is left of something that was dropped. That may take minutes, so the graphs go on meanwhile.
+fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
+    let mut linked = Instant::now();
+    let link_if_due = || {
+        if linked.elapsed() > MIN_IDLE_WAIT {
+            graphs::link_all(data);
+            linked = Instant::now();
+        }
+    };
+    Ok(data.table.remove_prefix(prefix, link_if_due).map(drop)?)
 }
 
 /// Frees memory that would otherwise keep a full node full. The store holds what was written during a long read
@@ -263,7 +282,7 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
         // Waits until the entries that dropped it are applied to the indexes, too.
         drop(data.apply_lock.lock());
         for prefix in keys::field_contents(uid, field) {
-            data.table.remove_prefix(&prefix)?;
+            remove_prefix(data, &prefix)?;
         }
         if let Some(collection) = data.collections.live(uid) {
             graphs::outdate_checkpoint(data, &collection)?;

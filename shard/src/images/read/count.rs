@@ -92,10 +92,11 @@ impl ImageState {
         Ok((found, selection.count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX).saturating_sub(most)))
     }
 
-    /// The mean size of the attributes of a collection's images. Fast.
-    pub(crate) fn mean_attribute_bytes(&self, uid: u64) -> usize {
-        let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count);
-        self.collection(uid).and_then(|stored| mean(stored.totals.get(&ATTRIBUTES)?)).unwrap_or(0) as usize
+    /// The mean size of the attributes of a collection's images, and that of all their values. Fast.
+    pub(crate) fn mean_bytes(&self, uid: u64) -> (usize, usize) {
+        let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
+        let Some(stored) = self.collection(uid) else { return (0, 0) };
+        (stored.totals.get(&ATTRIBUTES).map_or(0, mean), stored.totals.values().map(mean).sum())
     }
 
     /// Whether a collection has expired images that are not deleted yet. Fast.
@@ -108,9 +109,11 @@ impl ImageState {
         self.ask_index(uid, |index| index.has_any(attribute))
     }
 
+    /// A failure counts as a yes, so that the caller reads on and meets it.
     fn ask_index(&self, uid: u64, question: impl FnOnce(&AttributeIndex) -> bool) -> bool {
         let data = self.data();
-        data.collections.live(uid).is_some_and(|indexes| question(&indexes.attributes_as_of(data.applied())))
+        let indexes = data.collections.live(uid);
+        indexes.is_some_and(|own| own.attributes_as_of(data.applied()).map_or(true, |index| question(&index)))
     }
 }
 

@@ -60,10 +60,8 @@ impl Snapshot {
                 break;
             }
             if found.documents.len() >= scan.most || bytes > MAX_BYTES || scanned == MAX_SCANNED {
-                let indexes = self.moment.indexes.as_ref();
-                let remaining = indexes.map_or(0, |own| {
-                    own.attributes_as_of(self.moment.applied).count_between(found.cursor, scan.last_doc)
-                });
+                let index = self.moment.indexes.as_ref().map(|own| own.attributes_as_of(self.moment.applied));
+                let remaining = index.transpose()?.map_or(0, |index| index.count_between(found.cursor, scan.last_doc));
                 return Ok(Scanned { remaining, ..found });
             }
             found.cursor = doc;

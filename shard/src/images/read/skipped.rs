@@ -32,7 +32,7 @@ impl ImageState {
     ) -> Result<Page, StateError> {
         let (snapshot, all) = self.listed(uid, &ListOptions { count: MAX_SCANNED, ..*options })?;
         snapshot.check_field(field)?;
-        let (end, marked) = (all.get(MAX_SCANNED).map(|(key, _)| key.clone()), snapshot.select_now(&exists(SKIPPED)));
+        let (end, marked) = (all.get(MAX_SCANNED).map(|(key, _)| key.clone()), snapshot.select_now(&exists(SKIPPED))?);
         let mut skipped = Vec::new();
         for (key, doc) in all {
             let is_skipped = match field {

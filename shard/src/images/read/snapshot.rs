@@ -145,8 +145,9 @@ impl Snapshot {
     }
 
     /// The documents that satisfy a filter by now, which may be after the snapshot.
-    pub(crate) fn select_now(&self, filter: &Filter) -> Option<Selection> {
-        self.moment.indexes.as_ref()?.attributes_as_of(self.moment.applied).select_any(filter)
+    pub(crate) fn select_now(&self, filter: &Filter) -> Result<Option<Selection>, StateError> {
+        let Some(indexes) = &self.moment.indexes else { return Ok(None) };
+        Ok(indexes.attributes_as_of(self.moment.applied)?.select_any(filter))
     }
 }
 

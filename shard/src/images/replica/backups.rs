@@ -78,6 +78,18 @@ impl Backups {
         Ok(open.snapshot.clone())
     }
 
+    /// The disk space that only the snapshots of the collection `uid` keep in use.
+    pub(in crate::images) fn replaced_bytes(&self, uid: u64) -> u64 {
+        let all = self.0.lock();
+        let own = all.values().filter(|open| open.snapshot.collection.uid == uid);
+        own.map(|open| open.snapshot.table.replaced_bytes()).sum()
+    }
+
+    /// Drops the snapshots of the collection `uid`.
+    pub(in crate::images) fn end(&self, uid: u64) {
+        self.0.lock().retain(|_, open| open.snapshot.collection.uid != uid);
+    }
+
     /// Pretends that no snapshot was read for a long time.
     #[cfg(test)]
     pub(in crate::images) fn let_all_expire(&self) {

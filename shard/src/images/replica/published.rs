@@ -8,10 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::schema::values;
 use omma_index::attributes::AttributeIndex;
 use omma_proto::internal::v1::StoredCollection;
 use parking_lot::RwLockWriteGuard;
@@ -22,7 +19,7 @@ use crate::images::indexes::cache::ValuePlace;
 use crate::images::indexes::changes::IndexChange;
 use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::VectorIndex;
-use crate::images::store::documents::{open_embeddings, values_from};
+use crate::images::store::documents::open_embeddings;
 use crate::images::store::slots::Slots;
 use crate::store::{Batch, TableView};
 
@@ -108,7 +105,7 @@ impl ReplicaData {
             drop((attributes, moment));
             let mut locked = indexes.attributes.write();
             moment = self.moment(uid)?;
-            indexes.catch_up(&mut locked, moment.applied);
+            indexes.catch_up(&mut locked, moment.applied)?;
             attributes = RwLockWriteGuard::downgrade(locked);
         }
         let selected = select(&moment, &attributes);
@@ -127,14 +124,12 @@ impl ReplicaData {
         }
         self.published.lock().table = Some(self.table.view());
         self.apply_removing(batch, removed_bytes)?;
-        for (uid, changes) in &mut index_changes {
-            self.keep_namesakes(*uid, changes)?;
-        }
         let (mut locked, until) = (Vec::new(), Instant::now() + PATIENCE);
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
-            indexes.deferred.lock().push_back((applied, changes));
-            if let Some(mut attributes) = indexes.attributes.try_write_until(until) {
-                indexes.catch_up(&mut attributes, applied);
+            if indexes.defer(applied, changes, &self.table)
+                && let Some(mut attributes) = indexes.attributes.try_write_until(until)
+            {
+                indexes.catch_up(&mut attributes, applied)?;
                 locked.push(attributes);
             }
         }
@@ -145,24 +140,6 @@ impl ReplicaData {
         drop((published, locked, dropped));
         self.retired.lock().extend(lease.map(|lease| Retired { lease, values: retired }));
         self.remove_retired();
-        Ok(())
-    }
-
-    /// A put that has raced with the addition of a field may have an attribute of its name, which must outlast the field's column.
-    fn keep_namesakes(&self, uid: u64, changes: &mut Vec<IndexChange>) -> Result<(), StateError> {
-        let mut kept = Vec::new();
-        for change in changes.iter() {
-            let IndexChange::DropAttribute(name) = change else { continue };
-            for entry in values_from(&self.table.view(), uid, ATTRIBUTES, 0) {
-                let (doc, value) = entry?;
-                let mut own = values::attributes_value(&[(ATTRIBUTES, value.bytes)].into(), ATTRIBUTES).attributes;
-                let Some(namesake) = own.remove_entry(name) else { continue };
-                // A later change of the batch may have added it already.
-                kept.push(IndexChange::Update { doc, old: [namesake.clone()].into(), new: Attributes::new() });
-                kept.push(IndexChange::Update { doc, old: Attributes::new(), new: [namesake].into() });
-            }
-        }
-        changes.append(&mut kept);
         Ok(())
     }
 

@@ -71,6 +71,16 @@ impl ImageState {
         self.inner.backups.finish(id);
         Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
     }
+
+    /// The disk space that would be free without the running backups of a collection.
+    pub(crate) fn backup_disk_bytes(&self, uid: u64) -> u64 {
+        self.inner.backups.replaced_bytes(uid)
+    }
+
+    /// Lets the running backups of a collection expire.
+    pub(crate) fn end_backups(&self, uid: u64) {
+        self.inner.backups.end(uid);
+    }
 }
 
 #[cfg(test)]
@@ -188,6 +198,23 @@ mod tests {
         assert!(matches!(read_all(&state, &backup_snapshots[0], 10), Err(StateError::BackupExpired)));
         apply(&state, 3, Command::Drop(omma_proto::internal::v1::DropRecords {}));
         assert!(matches!(begin(&state), Err(StateError::Dropped)));
+    }
+
+    #[test]
+    fn a_snapshot_is_charged_with_the_files_that_only_it_keeps() {
+        let (dir, mut rng) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+        let state = open(&dir);
+        let mut write_all = |first: u64| {
+            (0..50).for_each(|n| apply_one(&state, first + n, put(&mut rng, n)));
+            state.data().table.compact().unwrap();
+        };
+        write_all(1);
+        let snapshot = begin(&state).unwrap();
+        assert_eq!(state.backup_disk_bytes(UID), 0);
+        write_all(51);
+        assert!(state.backup_disk_bytes(UID) > 50 * DIMENSION as u64 && state.backup_disk_bytes(UID + 1) == 0);
+        state.end_backups(UID);
+        assert!(matches!(read_all(&state, &snapshot, 10), Err(StateError::BackupExpired)));
     }
 
     #[test]
