@@ -203,7 +203,7 @@ mod tests {
             body.collect().now_or_never().map(|_| memory)
         };
         let mut running = Vec::from_iter((0..99).map_while(|_| admit(1)));
-        assert!(running.len() == 16 && admit(2).is_some());
+        assert!(running.len() == 15 && admit(2).is_some());
         running.pop();
         assert!(admit(1).is_some());
     }

@@ -32,6 +32,7 @@ pub(crate) use layer::{AdmissionLayer, Admitted};
 pub(crate) use limits::{ClientLimits, RequestMemory, out_of_memory};
 pub(crate) use refusals::RefusalCost;
 pub(crate) use scope::Scope;
+pub(crate) use turns::Work;
 
 use jwt::Tokens;
 use keys::Keys;

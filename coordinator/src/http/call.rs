@@ -26,7 +26,7 @@ use super::failure::RestError;
 use super::form::{self, Form};
 use super::request::RestRequest;
 use super::response::{Answer, json_response};
-use crate::access::{Access, Caller, ClientId, ClientLimits, gzip, out_of_memory};
+use crate::access::{Access, Caller, ClientId, ClientLimits, Work, gzip, out_of_memory};
 use crate::router::outcome_unknown;
 
 /// The services of the gRPC port, with the same layers.
@@ -86,7 +86,11 @@ impl Gateway {
         bytes: usize,
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        if bytes <= SMALL_BODY_BYTES { Ok(parse()) } else { self.limits.compute(client, parse).await }
+        if bytes > SMALL_BODY_BYTES {
+            return self.limits.compute(client, parse).await;
+        }
+        // A body that is refused here never reaches the turn of its call.
+        Ok(self.limits.turns.run(client.0, Work::Parsing, || async { parse() }).await)
     }
 
     /// Reads a whole body into the request, and lets `make` build the message.

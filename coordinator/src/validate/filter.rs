@@ -23,9 +23,9 @@ pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter
     Reader { root: field, most_bytes: MAX_FILTER_BYTES, ..Reader::default() }.whole(filter)
 }
 
-/// As [`read`], for a job that changes or deletes images. A part that was left empty by mistake must not widen its work.
-pub(crate) fn read_for_job(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
-    Reader { root: field, most_bytes: MAX_JOB_FILTER_BYTES, is_for_job: true, ..Reader::default() }.whole(filter)
+/// As [`read`], for a write that changes or deletes images. A part that was left empty by mistake must not widen its work.
+pub(crate) fn read_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+    Reader { root: field, most_bytes: MAX_JOB_FILTER_BYTES, is_for_write: true, ..Reader::default() }.whole(filter)
 }
 
 /// The conditions of a filter that join no others, each with whether it is negated.
@@ -72,7 +72,7 @@ pub(crate) fn find_attribute(filter: &Filter, is_it: impl Fn(&str) -> bool) -> O
 struct Reader<'a> {
     root: &'a str,
     most_bytes: usize,
-    is_for_job: bool,
+    is_for_write: bool,
     conditions: usize,
     values: usize,
     bytes: usize,
@@ -180,11 +180,11 @@ impl Reader<'_> {
     }
 
     fn check_filled(&self, field: &str, is_filled: bool) -> Result<(), ApiError> {
-        match is_filled || !self.is_for_job {
+        match is_filled || !self.is_for_write {
             true => Ok(()),
             false => Err(ApiError::field(
                 field,
-                "is empty, which a job takes for a mistake: start it only if there are values",
+                "is empty, which a write takes for a mistake: send it only if there are values",
             )),
         }
     }
@@ -229,7 +229,7 @@ fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
         quote.is_some() && *byte == b'$'
     });
     signs.flat_map(move |(at, _)| {
-        let rest = &text[at + 1..];
+        let rest = text[at + 1..].trim_start_matches('{');
         let length = rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
         (1..length.min(LONGEST)).chain([length]).map(move |end| &rest[..end])
     })

@@ -1,7 +1,7 @@
 //! Filters that reveal a value of the wrong type, such as a number in quotes. Values of different types are never equal, so such a
 //! condition holds for no image, and its negation for all. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use omma_common::filter::{all_of, any_of, at_least, exists, is_in, not};
 use omma_proto::attributes::{boolean, float, integer, string, timestamp};
@@ -46,7 +46,7 @@ impl Type {
 
 /// For the attributes that a filter compares under a negation: the images that may satisfy it only because of their value's type.
 pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
-    let (mut types, mut found) = (BTreeMap::<&str, BTreeSet<Type>>::new(), Vec::new());
+    let mut found = Vec::new();
     for (leaf, _) in leaves(filter).into_iter().filter(|(_, is_negated)| *is_negated) {
         let (name, values) = match leaf {
             Condition::Equals(one) => (&one.attribute, Vec::from_iter(&one.value)),
@@ -58,13 +58,11 @@ pub(crate) fn under_negations(filter: &Filter) -> Vec<(String, Filter)> {
             }
             _ => continue,
         };
-        types.entry(name).or_default().extend(values.into_iter().map(Type::of));
+        let compared = BTreeSet::from_iter(values.into_iter().map(Type::of)).into_iter().map(|own| own.filter(name));
+        found.push((name.clone(), all_of([exists(name), not(any_of(compared))])));
         found.extend(with_other_type(leaf));
     }
-    let uncompared = |(name, own): (&str, BTreeSet<Type>)| {
-        (name.to_owned(), all_of([exists(name), not(any_of(own.into_iter().map(|own| own.filter(name))))]))
-    };
-    found.into_iter().chain(types.into_iter().map(uncompared)).collect()
+    found
 }
 
 /// The attribute of a comparison, and the same comparison with numbers or bools for its strings, or the other way round.

@@ -71,7 +71,7 @@ fn condition(given: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
         bytes_at_most("condition", own.map_or(0, Message::encoded_len), "condition bytes", MAX_CONDITION_BYTES)
     };
     check_size(given)?;
-    let parsed = filter::read("condition", given)?;
+    let parsed = filter::read_for_write("condition", given)?;
     check_size(parsed.as_ref())?;
     if given.is_some() && parsed.is_none() {
         return Err(ApiError::field("condition", "is empty, so it would hold for every image: leave it out"));

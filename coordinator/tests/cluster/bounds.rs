@@ -177,10 +177,10 @@ async fn unread_answers_use_their_clients_memory() {
     let mut clients = Clients::of(&cluster);
     clients.create("c").await;
     let mut image = vector("a", [1.0; 4]);
-    let text = pb::attribute_value::Kind::StringValue("x".repeat(3000));
+    let text = pb::attribute_value::Kind::StringValue("x".repeat(1800));
     image.attributes.insert("text".into(), pb::AttributeValue { kind: Some(text) });
     clients.put(vec![image]).await.unwrap();
-    // 3 MB, far more than the window.
+    // Nearly half of the memory, and far more than the window.
     let ids = vec!["a".to_owned(); 1000];
     let request = pb::BatchGetImagesRequest { collection: "c".into(), ids, ..Default::default() }.encode_to_vec();
     let narrow = Endpoint::from_shared(cluster.address.clone()).unwrap().initial_stream_window_size(1 << 10);
@@ -195,6 +195,6 @@ async fn unread_answers_use_their_clients_memory() {
     assert_eq!(reason_of(&refusal), Some(Reason::Overloaded), "{refusal:?}");
     assert_eq!(metadata_of(&refusal, "limit_name").as_deref(), Some("request-memory-mib"));
     other_client(&cluster).find(direction([1.0; 4]), |_| {}).await.unwrap();
-    assert!(unread.message().await.unwrap().is_some_and(|bytes| bytes > 3_000_000));
+    assert!(unread.message().await.unwrap().is_some_and(|bytes| bytes > 1_800_000));
     until("it was sent", async || get().await.is_ok()).await;
 }

@@ -12,10 +12,9 @@ impl From<StateError> for ApiError {
         let reason = match &error {
             StateError::TooLarge => return answer_too_large(),
             StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }) => Reason::DataLoss,
-            StateError::TooSlow(_) => Reason::InvalidArgument,
             StateError::Index(_) => Reason::Internal,
             StateError::BackupExpired => Reason::BackupExpired,
-            StateError::TooManyBackups(_) => Reason::Overloaded,
+            StateError::TooManyBackups(_) | StateError::TooSlow(_) => Reason::Overloaded,
             StateError::Dropped => Reason::CollectionNotFound,
             StateError::FieldDropped => Reason::FieldNotFound,
             StateError::SlotsMoved => Reason::SlotsMoved,

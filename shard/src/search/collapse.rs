@@ -11,7 +11,7 @@ use omma_proto::internal::v1::Collapse;
 use super::retrieve::{Candidate, Search, sort};
 use crate::group::state_machine::StateError;
 
-/// A round that finds no hit doubles the candidates of the next one, up to so many.
+/// A round that finds no hit, and rules out little more than it has seen, doubles the candidates of the next one, up to so many.
 const MOST_CANDIDATES: usize = 4096;
 /// After this time no further round begins. Meanwhile the snapshot keeps the writes of all tenants in memory.
 const MAX_TIME: Duration = Duration::from_secs(5);
@@ -40,9 +40,6 @@ impl Search<'_> {
                 kept.truncate(wanted);
                 return Ok(kept);
             }
-            if kept.len() == before {
-                depth = (2 * depth).min(MOST_CANDIDATES).max(depth);
-            }
             if let Cow::Borrowed(_) = scope {
                 scope = Cow::Owned(self.selected.narrowable());
             }
@@ -50,11 +47,14 @@ impl Search<'_> {
             full.dedup();
             if let Some(allowed) = &mut scope.to_mut().allowed {
                 allowed.remove_keys(seen.into_iter());
+                let left = allowed.len();
                 // An image that has got a full value since the snapshot is left out, as it would be a moment later.
                 self.snapshot
                     .select_now(&is_in(attribute, full))?
                     .iter()
                     .for_each(|of_full| allowed.remove_all(of_full));
+                let is_stuck = kept.len() == before && left - allowed.len() < depth;
+                depth = if is_stuck { (2 * depth).min(MOST_CANDIDATES).max(depth) } else { self.limit };
             }
         }
         Err(StateError::TooSlow(MAX_TIME))

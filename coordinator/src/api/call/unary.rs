@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::{Request, Response};
 
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, RequestMemory, Scope};
+use crate::access::{AuditEvent, CANCELLED, CallTime, RefusalCost, RequestMemory, Scope, Work};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
@@ -51,7 +51,8 @@ where
     let mut event = AuditEvent { who, address, rpc, is_read, collection: &collection, outcome: CANCELLED };
     let answer = match context.authorise(&scope) {
         Ok(()) => {
-            let call = api.0.clients.turns.run(context.client.0, is_read, || handler(context.clone(), message));
+            let work = if is_read { Work::Read } else { Work::Write };
+            let call = api.0.clients.turns.run(context.client.0, work, || handler(context.clone(), message));
             context.deadline.run(rpc, call).await.flatten()
         }
         Err(denied) => Err(denied),

@@ -35,7 +35,7 @@ pub(crate) async fn delete_matching_images(
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
-    let wanted = &filter::read_for_job("filter", request.filter.as_ref())?.ok_or_else(missing)?;
+    let wanted = &filter::read_for_write("filter", request.filter.as_ref())?.ok_or_else(missing)?;
     check_safe(collection.schema(), wanted)?;
     let identity = identity(&context, &*request, &request.request_id)?;
     let freshness = Freshness::linearizable();
@@ -58,7 +58,7 @@ pub(crate) async fn update_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateMatchingImagesRequest>,
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
-    let (wanted, limits) = (filter::read_for_job("filter", request.filter.as_ref())?, &context.coordinator.limits);
+    let (wanted, limits) = (filter::read_for_write("filter", request.filter.as_ref())?, &context.coordinator.limits);
     if wanted.is_some() == request.all_images {
         return Err(ApiError::field("filter", "or else all_images must be set, but only one of them"));
     }

@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 use tower::service_fn;
 
 use super::manage;
-use crate::access::{Role, Scope};
+use crate::access::{Role, Scope, Work};
 use crate::api::Api;
 use crate::api::call::RpcResult;
 use crate::api::call::table::{NewRow, Serve, Table, grpc};
@@ -195,7 +195,7 @@ impl Follower {
                 return Ok(pb::ListEventsResponse { cursor: self.request.cursor.clone(), ..Default::default() });
             }
             let read = || unary::in_collection(context, self.request.clone(), SCOPE, list);
-            let page = match self.context.coordinator.clients.turns.run(self.context.client.0, true, read).await {
+            let page = match self.context.coordinator.clients.turns.run(self.context.client.0, Work::Read, read).await {
                 // One event wakes all streams of its subscription at once.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(patience).await => {
                     self.news.mark_changed();

@@ -133,6 +133,6 @@ fn a_parameter_counts_for_each_use() {
 fn a_job_takes_no_empty_part_and_no_large_filter() {
     let twice = text("a = $p or b = $p", [("p", string("x".repeat(MAX_JOB_FILTER_BYTES / 2)))]);
     for filter in [not(is_in(0)), not(ids([""; 0])), all_of(vec![exists("a"), text("", [])]), twice] {
-        assert!(read("f", Some(&filter)).is_ok() && read_for_job("f", Some(&filter)).is_err());
+        assert!(read("f", Some(&filter)).is_ok() && read_for_write("f", Some(&filter)).is_err());
     }
 }

@@ -50,23 +50,31 @@ async fn result(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
     Ok(format!("{values:?} {groups:?}"))
 }
 
-async fn with_killed_children(cluster: &Cluster, omma: &Omma) -> Result<String> {
-    // So they cannot finish their tasks before they are killed.
-    signal_children(cluster, "STOP")?;
-    let jobs = start_jobs(omma, "killed").await?;
-    let kill = async |cluster: &Cluster, _| {
-        for job_id in &jobs[1..] {
-            let job = omma.get_job(*job_id).await?;
-            ensure!(job.remaining_count + job.done_count > 0, "it has not begun");
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+/// Kills the children that do this `work`, in the job that needs them. The other job follows: it would compete for the cores.
+async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Result<String> {
+    let were_killed =
+        || anyhow::Ok(cluster.shard_process(0)?.log()?.matches(&format!("{work} pictures was killed")).count());
+    // Nothing shows that a child has got its task. If it was killed too early, the next try waits longer.
+    for millis in [500, 2_000, 8_000] {
+        let (name, before) = (&format!("{work}-{millis}"), were_killed()?);
+        omma.create_collection(name, None).await?;
+        fill(cluster, name).await?;
+        let deletion = omma.start_deletion(name, filter::exists("doomed")).await?.job_id;
+        let start = async |decodes| match decodes {
+            true => anyhow::Ok(omma.add_field(name, sharpness()).await?.job_id),
+            false => Ok(omma.find_duplicates(name).await?.job_id),
+        };
+        // So they cannot finish their tasks before they are killed.
+        signal_children(cluster, "STOP")?;
+        let first = start(work == "decodes").await?;
+        tokio::time::sleep(Duration::from_millis(millis)).await;
         signal_children(cluster, "KILL")?;
-        let log = cluster.shard_process(0)?.log()?;
-        ensure!(["decodes", "compares"].iter().all(|work| log.contains(&format!("{work} pictures was killed"))));
-        Ok(())
-    };
-    cluster.wait_until("children that are killed at work", PATIENCE, kill).await?;
-    result(omma, "killed", jobs).await
+        let made = result(omma, name, [deletion, first, start(work != "decodes").await?]).await?;
+        if were_killed()? > before {
+            return Ok(made);
+        }
+    }
+    anyhow::bail!("no child that {work} pictures was killed at work")
 }
 
 async fn with_a_late_model(cluster: &Cluster, omma: &Omma) -> Result<String> {
@@ -98,12 +106,14 @@ async fn with_full_memory(cluster: &Cluster, omma: &Omma) -> Result<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<()> {
     let (cluster, omma) = start(ClusterOptions { groups: 2, ..ClusterOptions::single("jobs_disturbed") }).await?;
-    for name in ["undisturbed", "killed", "full"] {
+    for name in ["undisturbed", "full"] {
         omma.create_collection(name, None).await?;
         fill(&cluster, name).await?;
     }
     let expected = result(&omma, "undisturbed", start_jobs(&omma, "undisturbed").await?).await?;
-    assert_eq!(with_killed_children(&cluster, &omma).await?, expected);
+    for work in ["decodes", "compares"] {
+        assert_eq!(with_killed_children(&cluster, &omma, work).await?, expected);
+    }
     assert_eq!(with_a_late_model(&cluster, &omma).await?, expected);
     assert_eq!(with_full_memory(&cluster, &omma).await?, expected);
     Ok(())

@@ -66,9 +66,13 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         .events;
     ensure!(events.iter().map(|event| &event.image_id).eq(["21"]), "{events:?}");
 
-    for mistyped in
-        ["product != '8'", "product not in (7, '8')", "product != 'x'", "product != true", "not (product < 2024-05-01)"]
-    {
+    for mistyped in [
+        "product != '8'",
+        "product not in (7, '8')",
+        "product != 'x'",
+        "product != true and product != 1",
+        "not (product < 2024-05-01)",
+    ] {
         let refusal = omma.start_deletion(NAME, filter::parse(mistyped)?).await.unwrap_err();
         ensure!(refusal.to_string().contains("another type"), "{refusal}");
     }

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use omma_common::ids::FieldId;
 use omma_index::attributes::{AttributeIndex, Inserted};
@@ -26,6 +27,8 @@ pub(crate) struct Indexes {
     pub(in crate::images) vectors: RwLock<BTreeMap<FieldId, Arc<VectorIndex>>>,
     /// It lacks the `deferred` changes: see [`Indexes::attributes_as_of`].
     pub(in crate::images) attributes: RwLock<AttributeIndex>,
+    /// Its latest known size.
+    attribute_bytes: AtomicUsize,
     /// The oldest first.
     pub(in crate::images) deferred: Mutex<VecDeque<Deferred>>,
     /// What the newest checkpoint covers.
@@ -108,8 +111,11 @@ impl Indexes {
     /// Approximate memory of all indexes, with ids and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
-        // This does not queue behind a writer that waits for a slow read.
-        (vectors + self.deferred_bytes() + self.attributes.read_recursive().memory_bytes()) as u64
+        // This does not queue behind a writer that waits for a slow read, nor wait for the drop of a field.
+        if let Some(attributes) = self.attributes.try_read_recursive_for(Duration::from_millis(50)) {
+            self.attribute_bytes.store(attributes.memory_bytes(), Ordering::Relaxed);
+        }
+        (vectors + self.deferred_bytes() + self.attribute_bytes.load(Ordering::Relaxed)) as u64
     }
 
     /// Approximate memory that writing a checkpoint takes besides, in bytes.
