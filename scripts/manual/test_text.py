@@ -42,7 +42,9 @@ def test_omma_has_the_commands_and_flags(page):
 @each_page
 def test_the_chart_has_the_values(page):
     values = json.loads((ROOT / "helm/values.schema.json").read_text())
-    for key in re.findall(r"--set(?:-\w+)? ([\w.]+)", "\n".join(code_lines(page))):
+    # `omma update` has a --set, too.
+    lines = [line for line in code_lines(page) if not line.startswith("omma ")]
+    for key in re.findall(r"--set(?:-\w+)? ([\w.]+)", "\n".join(lines)):
         schema = values
         for name in key.split("."):
             if schema.get("additionalProperties") is False:

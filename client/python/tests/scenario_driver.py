@@ -41,7 +41,7 @@ def answer(db: omma.Client, command: dict[str, Any]) -> dict[str, Any]:
             stored = images.get(id)
             return {"attributes": stored.attributes, "etag": stored.etag}
         case {"op": "update", "id": id}:
-            options = {name: command[name] for name in ("remove", "if_match") if name in command}
+            options = {name: command[name] for name in ("remove", "if_match") if command.get(name)}
             images.update_attributes(id, command.get("set"), **options)
             return {}
         case {"op": "delete", "ids": ids}:

@@ -23,7 +23,8 @@ async function answer(line: string): Promise<object> {
     case "get":
       return (await images.get(given.id)) ?? { error: "IMAGE_NOT_FOUND" };
     case "update":
-      return images.update({ ...given, if_match: given.if_match || undefined });
+      if (!given.if_match) delete given.if_match;
+      return images.update(given);
     case "delete":
       return { deleted_count: await images.delete(given.ids) };
     case "search": {
