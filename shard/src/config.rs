@@ -164,8 +164,8 @@ pub struct EncoderArgs {
     /// Device that runs the model: auto, cpu, or cuda:N.
     #[arg(long, env = "OMMA_DEVICE", default_value = "auto")]
     pub device: Device,
-    /// Numbers in which a model from its publisher's files computes: int8 or float. Both are the same vector space. If left
-    /// out, int8 on a CPU and float on a GPU.
+    /// Numbers in which a model from its publisher's files computes: int8, float16 or float. All are the same vector space.
+    /// If left out, int8 on a CPU and float16 on a GPU.
     #[arg(long, env = "OMMA_MODEL_PRECISION", value_name = "PRECISION")]
     pub model_precision: Option<omma_encoder::Precision>,
     /// The ONNX Runtime library, libonnxruntime.so; searched for in the usual places if left out.
@@ -191,7 +191,7 @@ pub struct EncoderArgs {
     /// Most pictures that may wait for the encoder. One tenant gets half, and for its writes a third.
     #[arg(long, default_value_t = EncoderConfig::default().queue, value_name = "PICTURES")]
     pub max_encoder_queue: usize,
-    /// Model sessions that run at once; chosen to suit the device if left out.
+    /// Model sessions that run at once on a CPU; chosen to suit the model if left out.
     #[arg(long, value_name = "SESSIONS")]
     pub encoder_workers: Option<usize>,
     /// Most pictures per inference; chosen to suit the device if left out.

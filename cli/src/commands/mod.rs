@@ -15,6 +15,7 @@ pub(crate) mod keys;
 pub(crate) mod learn;
 pub(crate) mod list;
 pub(crate) mod model;
+mod model_test;
 mod nothing_found;
 pub(crate) mod recommend;
 pub(crate) mod search;

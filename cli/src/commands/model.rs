@@ -30,6 +30,10 @@ pub(crate) enum ModelCommand {
     Get(GetArgs),
     /// List the recommended models with their licences, and the cluster's models
     List,
+    /// Run a model on this machine, and print its device, its agreement with the CPU, and its speed
+    ///
+    /// It needs no server. If a GPU cannot be used, it says what is missing.
+    Test(super::model_test::TestArgs),
     /// Hand a model to the cluster without adding it to a collection
     ///
     /// Admins of single collections can then add it, and backups that need it can be restored.
@@ -67,6 +71,7 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
     match command {
         ModelCommand::Get(args) => get(context, args).await,
         ModelCommand::List => list(context).await,
+        ModelCommand::Test(args) => super::model_test::run(context, args).await,
         ModelCommand::Add { model, name } => {
             let model = handover::model(&context.connect().await?, &model, name.as_deref()).await?;
             context.output.result(|| json!(model), || format!("The cluster has the model {}.", model.name))

@@ -44,6 +44,7 @@ mod transformer;
 pub use comparer::{Candidate, Compared, Comparer, Comparison, NotCompared};
 pub use image::RgbImage;
 pub use inference::device::Device;
+pub use inference::gpu::GpuTest;
 pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
 pub use model::calibration::{Calibration, ScoreScale};
@@ -66,7 +67,7 @@ pub struct EncoderConfig {
     pub model: ModelSource,
     /// Device that runs the model. Default: a usable GPU, else the CPU.
     pub device: Device,
-    /// Precision of a model from its publisher's files. Default: 8 bits on a CPU, floats on a GPU.
+    /// Precision of a model from its publisher's files. Default: 8 bits on a CPU, 16 on a GPU.
     pub precision: Option<Precision>,
     /// Path of ONNX Runtime's shared library. Default: searched for in the usual places.
     pub runtime_library: Option<PathBuf>,
@@ -77,8 +78,8 @@ pub struct EncoderConfig {
     /// Most pictures of one tenant in decoding at once; on a CPU, in decoding and inference together. The pool has one
     /// thread more. 0: the number of cores.
     pub decode_threads: usize,
-    /// Inference sessions, each with its own thread. 0: one on a GPU. On a CPU one per core, or per eight cores for a
-    /// model from its publisher's files.
+    /// Inference sessions on a CPU, each with its own thread. 0: one per core, or per eight cores for a model from its
+    /// publisher's files. A GPU has one.
     pub workers: usize,
     /// Most pictures per run of the model. 0: 1 on a CPU, 32 on a GPU.
     pub max_batch: usize,
@@ -134,6 +135,9 @@ impl Encoder {
         Decoder::check()?;
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
+        if config.device == Device::Auto && !runtime.has_cuda() {
+            config.device = Device::Cpu;
+        }
         if config.decode_threads == 0 {
             config.decode_threads = cores();
         }

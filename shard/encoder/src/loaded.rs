@@ -5,20 +5,26 @@ use std::sync::Arc;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
-use crate::error::{no_encoder, no_thread, unusable_model};
+use crate::error::{Problem, no_encoder, no_thread, unusable_model};
+use crate::inference::gpu::{self, Candidate, GpuTest, Guard};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{Execution, LazySession, PictureSession};
 use crate::model::{Model, OnnxGraph};
 use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::{Infer, Pipeline};
 use crate::text::{self, TextEncoder};
-use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, TextEmbedding, cores, os};
+use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, Precision, TextEmbedding, cores, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const CUDA_BATCH: usize = 32;
+/// Threads of each pipeline that feed a GPU: one prepares a batch while that of the other runs.
+const CUDA_WORKERS: usize = 2;
 /// Most cores that share one picture or text of a transformer. So a lone query is quick, and the weights are in memory once
 /// for all of these cores.
 const CORES_PER_TRANSFORMER: usize = 8;
+
+const NO_CUDA: &str =
+    "this ONNX Runtime is not built for CUDA: name the library of the package onnxruntime-gpu with --onnxruntime";
 
 /// Description of a loaded model, for logs and for the vector space check.
 #[derive(Debug, Clone, PartialEq)]
@@ -29,8 +35,8 @@ pub struct EncoderInfo {
     pub space_id: String,
     /// Dimension of the embeddings.
     pub dimension: u32,
-    /// Device in use: `cpu` or `cuda:N`.
-    pub device: String,
+    /// How the GPU has passed its test, or why the model runs on the CPU.
+    pub gpu: Result<GpuTest, String>,
     /// Path of the ONNX Runtime library in use.
     pub runtime: String,
     /// Identifier of the text tower in use: a digest of its graph, its tokenizer and its text settings. Empty if the
@@ -53,6 +59,7 @@ pub(crate) struct Loaded {
     pub for_requests: Workers,
     pub for_jobs: Workers,
     pub texts: TextEncoder,
+    gpu: Option<(Device, Guard)>,
 }
 
 impl LoadedModel {
@@ -82,43 +89,57 @@ impl LoadedModel {
         config: &EncoderConfig,
         [requests, jobs]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
-        let (cpu_workers, threads) = share_cores(cores(), config.workers, matches!(model.graph, OnnxGraph::Built(..)));
-        let mut how = Execution { device: config.device, threads, precision: config.precision };
-        let (first, dimension, texts) = open_towers(runtime, &model, &mut how)?;
+        let (workers, threads) = share_cores(cores(), config.workers, matches!(model.graph, OnnxGraph::Built(..)));
+        // Texts stay on the CPU: they come one at a time, in any length, and are cached.
+        let precision = config.precision.filter(|own| *own != Precision::Float16 || config.device == Device::Cpu);
+        let how = Execution { device: Device::Cpu, threads, precision };
+        let (first, dimension, texts) = open_towers(runtime, &model, how)?;
+        let batch_or = |usual| match config.max_batch {
+            _ if first.input.one_at_a_time => 1,
+            0 => usual,
+            given => given,
+        };
+        let (gpu_batch, cpu_batch) = (batch_or(CUDA_BATCH), batch_or(1));
+        let device = if config.device == Device::Auto { Device::Cuda(0) } else { config.device };
+        let gpu =
+            open_gpu(runtime, &model, Execution { device, precision: config.precision, ..how }, first.shape, gpu_batch);
         let info = EncoderInfo {
             space_id: model.space_id(&first.readout.canonical(), dimension),
             dimension,
-            device: how.device.to_string(),
+            gpu: gpu.as_ref().map(|(_, test)| *test).map_err(Problem::to_string),
             runtime: runtime.path.display().to_string(),
             text_tower: if let TextEncoder::Tower(tower) = &texts { tower.name.clone() } else { String::new() },
             takes_words: !matches!(texts, TextEncoder::Missing(_)),
             model: model.name.clone(),
             calibration: Calibration::of(&model).map_err(|problem| unusable_model(&model.name, problem))?,
         };
-        tracing::info!(
-            model = info.model,
-            space = info.space_id,
-            device = info.device,
-            runtime = info.runtime,
-            text_tower = info.text_tower,
-            "encoder"
-        );
-        let shared_cores = how.device == Device::Cpu;
-        let (workers, max_batch) = if shared_cores { (cpu_workers, 1) } else { (config.workers.max(1), CUDA_BATCH) };
-        let max_batch = match config.max_batch {
-            _ if first.input.one_at_a_time => 1,
-            0 => max_batch,
-            given => given,
-        };
-        let preprocessing = model.preprocessing.clone();
+        report(&info, config.device, device)?;
+        let (preprocessing, shared_cores) = (model.preprocessing.clone(), gpu.is_err());
+        let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
         let setup = ModelSetup { preprocessing, dimension: dimension as usize, max_batch, shared_cores, threads };
-        let sessions = std::iter::once(first).chain(open_others(runtime, &model, how, workers)?);
-        let sessions = sessions.map(|session| Box::new(session) as Box<dyn Infer>).collect();
-        let for_requests = Workers::start(requests, setup.clone(), sessions)?;
         let model = Arc::new(model);
-        let lazy = |_| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
-        let for_jobs = Workers::start(jobs, setup, (0..workers).map(lazy).collect())?;
-        Ok(Self(Arc::new(Loaded { info, model, for_requests, for_jobs, texts }), Framing::Published))
+        let (gpu, [of_requests, of_jobs]) = match gpu {
+            Ok((session, test)) => {
+                let names = [model.name.clone(), device.to_string()];
+                let guard = Guard::new(names, [session, Box::new(first)], max_batch, test.batch);
+                let shared = || Vec::from_iter((0..CUDA_WORKERS).map(|_| Box::new(guard.clone()) as Box<dyn Infer>));
+                (Some((device, guard.clone())), [shared(), shared()])
+            }
+            Err(_) => {
+                let open = std::iter::once(first).chain(open_others(runtime, &model, how, workers)?);
+                let lazy =
+                    |_| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
+                (None, [open.map(|session| Box::new(session) as _).collect(), (0..workers).map(lazy).collect()])
+            }
+        };
+        let for_requests = Workers::start(requests, setup.clone(), of_requests)?;
+        let for_jobs = Workers::start(jobs, setup, of_jobs)?;
+        Ok(Self(Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu }), Framing::Published))
+    }
+
+    /// The device that encodes its pictures now. That is the CPU again while a GPU fails.
+    pub fn device(&self) -> Device {
+        self.0.gpu.as_ref().filter(|(_, guard)| !guard.has_failed()).map_or(Device::Cpu, |(device, _)| *device)
     }
 
     /// The same model, which sees pictures in another way. At first it sees them as its publisher has meant.
@@ -151,10 +172,11 @@ impl Drop for Loaded {
     /// Frees the memory on another thread: that takes long, and an async task may have held the last clone.
     fn drop(&mut self) {
         let threads = [self.for_requests.stop(), self.for_jobs.stop()];
-        let texts = std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new())));
+        let (texts, gpu) =
+            (std::mem::replace(&mut self.texts, TextEncoder::Missing(no_encoder(String::new()))), self.gpu.take());
         // Without a thread, the closure is dropped here, and the model with it.
         let _ = std::thread::Builder::new().name("omma-unload".to_owned()).spawn(move || {
-            drop(texts);
+            drop((texts, gpu));
             threads.into_iter().flatten().for_each(|thread| drop(thread.join()));
             os::return_free_memory();
         });
@@ -169,22 +191,59 @@ pub(crate) fn share_cores(cores: usize, workers: usize, is_transformer: bool) ->
 }
 
 /// Opens and tests the first session for pictures, and the text tower meanwhile: each may take seconds. Also returns the
-/// dimension. [`Device::Auto`] becomes the device in use.
+/// dimension.
 fn open_towers(
     runtime: &Runtime,
     model: &Model,
-    how: &mut Execution,
+    how: Execution,
 ) -> Result<(PictureSession, u32, TextEncoder), ApiError> {
-    let asked = *how;
-    let open_texts = move |shares_graph| text::open_tower(runtime, model, asked, shares_graph);
+    let open_texts = move |shares_graph| text::open_tower(runtime, model, how, shares_graph);
     std::thread::scope(|scope| {
         let texts = std::thread::Builder::new().spawn_scoped(scope, move || open_texts(false)).map_err(no_thread)?;
-        let mut first = how.on_usable_device(|how| PictureSession::open(runtime, model, how))?;
+        let mut first = PictureSession::open(runtime, model, how)?;
         let dimension = first.probe().map_err(|problem| unusable_model(&model.name, problem))?;
         let tower = texts.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         let tower = tower.or_else(|| open_texts(!first.text_inputs.is_empty()));
         Ok((first, dimension, TextEncoder::new(model, tower, dimension)))
     })
+}
+
+/// A tested session on the device of `how`, or why there is none.
+fn open_gpu(
+    runtime: &Runtime,
+    model: &Model,
+    how: Execution,
+    shape: [usize; 3],
+    max_batch: usize,
+) -> Result<(Box<dyn Infer>, GpuTest), Problem> {
+    if how.device == Device::Cpu {
+        return Err(if runtime.has_cuda() { "--device is cpu" } else { NO_CUDA }.into());
+    }
+    if !runtime.has_cuda() {
+        return Err(NO_CUDA.into());
+    }
+    let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
+        Ok(Box::new(PictureSession::open(runtime, model, Execution { device, precision, ..how })?))
+    };
+    let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), how.precision)?;
+    Candidate { open: &open, precisions, shape, max_batch }.open_on(how.device)
+}
+
+/// Logs where a model runs. Fails if that is not the GPU that was `asked` for.
+fn report(info: &EncoderInfo, asked: Device, tried: Device) -> Result<(), ApiError> {
+    let EncoderInfo { model, space_id: space, runtime, text_tower, .. } = info;
+    match (&info.gpu, asked) {
+        (Err(problem), Device::Cuda(_)) => {
+            return Err(no_encoder(format!("the model {model} cannot run on {asked}: {problem}")));
+        }
+        (Err(problem), Device::Auto) => {
+            tracing::warn!(model, problem, "the GPU cannot be used, so the CPU encodes; `omma model test` says more");
+        }
+        _ => {}
+    }
+    let device = if info.gpu.is_ok() { tried } else { Device::Cpu }.to_string();
+    tracing::info!(model, space, device, runtime, text_tower, "encoder");
+    Ok(())
 }
 
 /// Opens all sessions but the first, in parallel: each takes at least a tenth of a second.

@@ -89,7 +89,7 @@ async fn similar_pictures_are_near_each_other() {
 fn the_vector_space_keeps_its_identifier() {
     // Stored collections become unusable if this identifier changes: only a new model or preprocessing may change it.
     let info = encoder().default_model().info();
-    assert_eq!((info.space_id.as_str(), info.dimension, info.device.as_str()), (SPACE, 1280, "cpu"));
+    assert_eq!((info.space_id.as_str(), info.dimension), (SPACE, 1280));
 }
 
 const SPACE: &str = "omma-enc-9659a17eb865ecac";
@@ -148,7 +148,7 @@ async fn the_built_in_model_knows_words_and_others_need_a_text_tower() {
 fn unavailable_devices() {
     encoder();
     let auto = Encoder::start(EncoderConfig { device: Device::Auto, workers: 1, ..config() }).unwrap();
-    assert_eq!(auto.default_model().info().device, "cpu", "the library of the CPU package has no CUDA");
+    assert_eq!(auto.default_model().device(), Device::Cpu, "the library of the CPU package has no CUDA");
     let cuda = Encoder::start(EncoderConfig { device: Device::Cuda(0), workers: 1, ..config() }).err().unwrap();
     assert!(cuda.message.contains("cannot run on cuda:0"), "{cuda}");
 }

@@ -100,4 +100,6 @@ impl Transformer {
 }
 
 #[cfg(test)]
+mod cuda_kernels;
+#[cfg(test)]
 mod tests;

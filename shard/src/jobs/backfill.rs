@@ -13,7 +13,7 @@ use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::Values;
 use omma_common::schema::{FieldView, Schema};
-use omma_encoder::Flow;
+use omma_encoder::{Device, Flow};
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader};
 use tonic::Code;
 
@@ -29,8 +29,8 @@ use crate::runtime::cores;
 const MAX_IMAGES: usize = 512;
 /// Most numbers in the embeddings of a step, even if each picture has all the regions that it can have: half of a message.
 const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
-/// Pictures in flight for each node with a GPU, which needs full batches.
-const IN_FLIGHT_ON_GPU: usize = 32;
+/// Pictures in flight for each node with a GPU: one batch runs, one waits, and one is decoded.
+const IN_FLIGHT_ON_GPU: usize = 96;
 /// Time limit for one image. On a busy node it only gets a share of the processors.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -83,7 +83,7 @@ impl Step<'_> {
 
     /// How many pictures keep all nodes busy, if they are like this one.
     fn in_flight(&self) -> usize {
-        let is_cpu = self.node.encoder.default_model().info().device == "cpu";
+        let is_cpu = self.node.encoder.default_model().device() == Device::Cpu;
         self.node.metadata.current().nodes.len().max(1) * if is_cpu { 2 * cores() } else { IN_FLIGHT_ON_GPU }
     }
 

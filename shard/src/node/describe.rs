@@ -45,7 +45,7 @@ impl Node {
         EncoderStatus {
             model: info.model.clone(),
             vector_space: Some(self.encoder_space()),
-            device: info.device.clone(),
+            device: self.encoder.default_model().device().to_string(),
             runtime: info.runtime.clone(),
             images_encoded: counters.images,
             batches: counters.batches,

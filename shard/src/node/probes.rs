@@ -85,7 +85,7 @@ impl HealthSource for Node {
         self.config.images.memory.scrape(out);
         let member = self.metadata.current().nodes.iter().any(|node| node.node_id == self.node_id);
         let (id, zone) = (self.node_id.to_string(), &*self.config.flags.zone);
-        let labels = [("node", &*id), ("zone", zone), ("device", &*self.encoder.default_model().info().device)];
+        let labels = [("node", &*id), ("zone", zone), ("device", &*self.encoder.default_model().device().to_string())];
         let help = "1 if this node belongs to a cluster; its labels say which node it is.";
         out.gauge("omma_node_info", help, &labels, f64::from(u8::from(member)));
     }

@@ -54,6 +54,7 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
 #[ignore = "downloads 88 MB; .ci/run runs it"]
 async fn dinov2_agrees_with_transformers() -> Result<()> {
     serve("dinov2-small", "float", 0.999).await?;
+    serve("dinov2-small", "float16", 0.999).await?;
     serve("dinov2-small", "int8", 0.995).await.map(drop)
 }
 
@@ -61,6 +62,7 @@ async fn dinov2_agrees_with_transformers() -> Result<()> {
 #[ignore = "downloads 1.5 GB"]
 async fn siglip2_agrees_with_transformers_and_understands_sentences() -> Result<()> {
     serve("siglip2", "float", 0.999).await?;
+    serve("siglip2", "float16", 0.999).await?;
     let Some((_cluster, omma)) = serve("siglip2", "int8", 0.995).await? else { return Ok(()) };
     for (text, photo) in [
         ("a striped animal with green eyes looks at the camera", "cat.jpg"),

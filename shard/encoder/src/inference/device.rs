@@ -6,12 +6,12 @@ use std::str::FromStr;
 /// The value of `--device`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Device {
-    /// The first CUDA device if the runtime library can use it, else the CPU.
+    /// The first CUDA device if it passes a test, else the CPU.
     #[default]
     Auto,
     /// The CPU.
     Cpu,
-    /// The CUDA device with this number; an error if it is not available.
+    /// The CUDA device with this number; an error if it fails that test.
     Cuda(i32),
 }
 

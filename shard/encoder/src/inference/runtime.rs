@@ -21,6 +21,13 @@ pub(crate) struct Runtime {
     pub path: PathBuf,
 }
 
+impl Runtime {
+    /// Whether it is a build for CUDA.
+    pub(crate) fn has_cuda(&self) -> bool {
+        self.path.with_file_name("libonnxruntime_providers_cuda.so").is_file()
+    }
+}
+
 /// The loaded library. It stays loaded until the process ends, since sessions must not outlive it. A process can only
 /// load one.
 static LOADED: Mutex<Option<Runtime>> = Mutex::new(None);

@@ -14,6 +14,7 @@ use ort::session::{Session, SessionInputValue};
 use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 
 use super::device::Device;
+use super::gpu;
 use super::readout::{Output, PICTURE_NAMES, Readout};
 use super::runtime::Runtime;
 use crate::error::{Problem, no_encoder, unusable_model};
@@ -144,27 +145,12 @@ impl Infer for LazySession {
 /// Where and how a session runs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Execution {
-    /// [`Device::Auto`] needs [`Execution::on_usable_device`].
+    /// [`Device::Auto`] is the CPU here.
     pub device: Device,
     /// Threads that share the work of one run.
     pub threads: usize,
-    /// For a graph that Omma builds. `None`: 8 bits on a CPU, floats on a GPU.
+    /// For a graph that Omma builds. `None`: 8 bits.
     pub precision: Option<Precision>,
-}
-
-impl Execution {
-    /// Calls `open`. [`Device::Auto`] becomes a GPU if `open` succeeds with that, else the CPU.
-    pub(crate) fn on_usable_device<T>(&mut self, open: impl Fn(Self) -> Result<T, ApiError>) -> Result<T, ApiError> {
-        if self.device == Device::Auto {
-            self.device = Device::Cuda(0);
-            match open(*self) {
-                Ok(opened) => return Ok(opened),
-                Err(problem) => tracing::debug!(%problem, "no GPU: the model runs on the CPU"),
-            }
-            self.device = Device::Cpu;
-        }
-        open(*self)
-    }
 }
 
 /// Opens a session of `graph`. `model` is its name, for messages.
@@ -175,13 +161,12 @@ pub(crate) fn build(runtime: &Runtime, model: &str, graph: &OnnxGraph, how: Exec
             OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes)?,
             OnnxGraph::File(path) => builder.commit_from_file(path)?,
             OnnxGraph::Built(transformer, tower) => {
-                let usual = if how.device == Device::Cpu { Precision::Int8 } else { Precision::Float };
-                commit_built(builder, transformer.graph(*tower, how.precision.unwrap_or(usual))?)?
+                commit_built(builder, transformer.graph(*tower, how.precision.unwrap_or(Precision::Int8))?)?
             }
         })
     };
     open().map_err(|problem| match how.device {
-        Device::Cuda(_) => no_encoder(format!("the model cannot run on {}: {problem}", how.device)),
+        Device::Cuda(_) => no_encoder(gpu::gist(&problem)),
         _ => unusable_model(model, problem),
     })
 }
@@ -193,8 +178,13 @@ fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionBuilder> {
         .with_intra_op_spinning(false)?
         .with_optimization_level(GraphOptimizationLevel::All)?;
     if let Device::Cuda(number) = how.device {
-        let provider = ep::CUDA::default().with_device_id(number).build().error_on_failure();
-        builder = builder.with_execution_providers([provider])?;
+        // By default it would time all ways of a convolution for each new shape, and take far more memory than a batch needs.
+        let provider = ep::CUDA::default()
+            .with_device_id(number)
+            .with_conv_algorithm_search(ep::cuda::ConvAlgorithmSearch::Heuristic)
+            .with_conv_max_workspace(false)
+            .with_arena_extend_strategy(ep::ArenaExtendStrategy::SameAsRequested);
+        builder = builder.with_execution_providers([provider.build().error_on_failure()])?;
     }
     Ok(builder)
 }

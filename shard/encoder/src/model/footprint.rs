@@ -46,9 +46,9 @@ impl Footprint {
         };
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let model = Transformer::open(folder).map_err(|problem| unusable_model(&name, problem))?.ok_or(no_export)?;
-        // With a GPU that is found by itself, the weights are floats, but they do not stay in this memory.
-        let usual = if matches!(config.device, Device::Cuda(_)) { Precision::Float } else { Precision::Int8 };
-        let width = if config.precision.unwrap_or(usual) == Precision::Float { 4 } else { 1 };
+        // A GPU is tested against floats on the CPU.
+        let has_bytes = config.device == Device::Cpu && config.precision.is_none_or(|own| own == Precision::Int8);
+        let width = if has_bytes { 1 } else { 4 };
         let [pictures, texts] = model.weight_counts().map(|count| count.saturating_mul(width));
         let tokenizer = if model.has_texts() { size(&folder.join("tokenizer.json")) } else { 0 };
         Ok(Self { pictures, texts, tokenizer, is_transformer: true })

@@ -47,7 +47,7 @@ impl TextTower {
         runtime: &Runtime,
         graph: &OnnxGraph,
         files: &TextFiles,
-        mut how: Execution,
+        how: Execution,
         picture: [usize; 3],
     ) -> Result<Self, Problem> {
         let tokenizer = files.tokenizer.as_ref().ok_or_else(|| {
@@ -64,8 +64,7 @@ impl TextTower {
         // A large vocabulary takes as long to parse as the graph to load.
         let (session, parsed) = std::thread::scope(|scope| {
             let parsing = std::thread::Builder::new().spawn_scoped(scope, || tokens::parse(&tokenizer))?;
-            let session =
-                how.on_usable_device(|how| crate::inference::session::build(runtime, "text tower", graph, how));
+            let session = crate::inference::session::build(runtime, "text tower", graph, how);
             Ok::<_, Problem>((session, parsing.join().unwrap_or_else(|_| Err("its parser panicked".into()))))
         })?;
         let mut session = TextSession::new(session?, settings.pooling, picture, table)?;

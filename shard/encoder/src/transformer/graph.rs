@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use half::f16;
+use half::slice::HalfFloatSliceExt;
 use prost::Message;
 
 use super::onnx::{self, Attribute, ValueInfo};
@@ -32,13 +34,32 @@ pub(super) struct Value(String);
 pub(super) struct GraphBuilder {
     graph: onnx::Graph,
     weights: Vec<u8>,
+    /// Whether it computes in 16-bit floats. Its input and its output still have 32.
+    is_half: bool,
 }
 
 impl GraphBuilder {
+    pub(super) fn new(is_half: bool) -> Self {
+        Self { is_half, ..Self::default() }
+    }
+
     /// Declares an input of floats. A side that is `None` may have any size.
     pub(super) fn input(&mut self, name: &str, shape: &[Option<usize>]) -> Value {
         self.graph.inputs.push(ValueInfo::floats(name, shape));
-        Value(name.to_owned())
+        self.cast(Value(name.to_owned()), onnx::FLOAT16)
+    }
+
+    /// Converts between the two kinds of floats, if the graph has both.
+    fn cast(&mut self, x: Value, to: i32) -> Value {
+        if self.is_half { self.op_with("Cast", &[&x], [Attribute::int("to", to.into())]) } else { x }
+    }
+
+    /// A constant that `compute` makes of others, in 32 bits. The runtime does that once and on the CPU, which lacks 16-bit kernels.
+    pub(super) fn precomputed(&mut self, compute: impl FnOnce(&mut Self) -> Value) -> Value {
+        let is_half = std::mem::take(&mut self.is_half);
+        let constant = compute(self);
+        self.is_half = is_half;
+        self.cast(constant, onnx::FLOAT16)
     }
 
     /// Adds a node with one result.
@@ -78,6 +99,12 @@ impl GraphBuilder {
     }
 
     pub(super) fn floats(&mut self, shape: &[usize], numbers: &[f32]) -> Value {
+        if self.is_half {
+            let mut halves = vec![f16::ZERO; numbers.len()];
+            halves.convert_from_f32_slice(numbers);
+            let bytes: Vec<[u8; 2]> = halves.into_iter().map(f16::to_le_bytes).collect();
+            return self.constant(onnx::FLOAT16, shape, bytes.into_flattened());
+        }
         let bytes: Vec<[u8; 4]> = numbers.iter().map(|n| n.to_le_bytes()).collect();
         self.constant(onnx::FLOAT, shape, bytes.into_flattened())
     }
@@ -103,7 +130,8 @@ impl GraphBuilder {
     /// Ends the graph with `embeddings` of the shape `[batch, 1, dimension]`, as an output of `[batch, dimension]`.
     pub(super) fn finish(mut self, embeddings: &Value) -> BuiltGraph {
         const OUTPUT: &str = "embedding";
-        self.op("Flatten", &[embeddings]);
+        let embeddings = self.cast(embeddings.clone(), onnx::FLOAT);
+        self.op("Flatten", &[&embeddings]);
         self.graph.nodes.last_mut().into_iter().for_each(|node| node.outputs = vec![OUTPUT.to_owned()]);
         self.graph.outputs.push(ValueInfo::floats(OUTPUT, &[None, None]));
         self.graph.name = "omma".to_owned();

@@ -45,7 +45,7 @@ impl<'a> Layers<'a> {
     pub(super) fn new(model: &'a Transformer, tower: Tower, precision: Precision) -> Self {
         let (architecture, is_for_texts) = (model.architecture(), tower == Tower::Texts);
         Self {
-            graph: GraphBuilder::default(),
+            graph: GraphBuilder::new(precision == Precision::Float16),
             tensors: &model.tensors,
             precision,
             config: if is_for_texts { model.config.texts } else { model.config.pictures },
@@ -60,7 +60,7 @@ impl<'a> Layers<'a> {
     }
 
     /// Applies `operator` to `x` and a tensor, if the model has that.
-    fn optional(&mut self, operator: &str, x: Value, name: &str) -> Result<Value, Problem> {
+    pub(super) fn optional(&mut self, operator: &str, x: Value, name: &str) -> Result<Value, Problem> {
         if !self.tensors.contains(name) {
             return Ok(x);
         }

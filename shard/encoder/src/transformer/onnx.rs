@@ -7,6 +7,7 @@ pub(super) const FLOAT: i32 = 1;
 pub(super) const UINT8: i32 = 2;
 pub(super) const INT8: i32 = 3;
 pub(super) const INT64: i32 = 7;
+pub(super) const FLOAT16: i32 = 10;
 /// `TensorProto.DataLocation`.
 pub(super) const EXTERNAL: i32 = 1;
 

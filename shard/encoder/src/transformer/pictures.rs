@@ -70,25 +70,35 @@ pub(super) fn graph(
 }
 
 impl Layers<'_> {
-    /// Declares the input, and makes a token of each patch.
+    /// Declares the input, and makes a token of each patch. That is a product of matrices: for a convolution, cuDNN would plan anew
+    /// whenever the size of the batch changes.
     fn tokens(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, Problem> {
-        let pixels = self.graph.input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
-        let [kernel, bias] = ["weight", "bias"].map(|part| format!("{}.{part}", names.patches));
+        let mut x = self.graph.input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
+        let kernel = format!("{}.weight", names.patches);
         let [channels, _, patch, _] = self.tensors.shape(&kernel)?;
-        let kernel = self.weights(&kernel)?;
-        let bias = if self.tensors.contains(&bias) { self.weights(&bias)? } else { Value::default() };
-        let x =
-            self.graph.op_with("Conv", &[&pixels, &kernel, &bias], [Attribute::ints("strides", &[patch as i64; 2])]);
-        let (positions, class) = self.positions(names, channels, [height / patch, width / patch])?;
+        let (rows, columns, inputs) = (height / patch, width / patch, 3 * patch * patch);
+        for (axis, side) in [(2, height), (3, width)].into_iter().filter(|(_, side)| side % patch != 0) {
+            x = self.graph.slice(&x, axis, 0, (side - side % patch) as i64);
+        }
+        let x = self.graph.reshape(&x, &[0, 3, rows, patch, columns, patch].map(|side| side as i64));
+        let x = self.graph.transpose(&x, &[0, 2, 4, 1, 3, 5]);
+        let x = self.graph.reshape(&x, &[0, -1, inputs as i64]);
+        let kernel = self.tensors.read(&kernel)?.numbers;
+        if kernel.len() != channels * inputs {
+            return Err(
+                format!("its tensor {}.weight is not for square patches of three colours", names.patches).into()
+            );
+        }
+        let x = Operand::Floats(x).times(&mut self.graph, &Matrix { numbers: &kernel, inputs });
+        let x = self.optional("Add", x, &format!("{}.bias", names.patches))?;
+        let (positions, class) = self.positions(names, channels, [rows, columns])?;
         let x = self.graph.op("Add", &[&x, &positions]);
-        let x = self.graph.reshape(&x, &[0, channels as i64, -1]);
-        let x = self.graph.transpose(&x, &[0, 2, 1]);
         let Some(class) = class else { return Ok(x) };
         let class = self.for_each_picture(&class, &x);
         Ok(self.graph.op_with("Concat", &[&class, &x], [Attribute::int("axis", 1)]))
     }
 
-    /// The embeddings of the patches' positions as `[1, channels, rows, columns]`, and the class token with its own.
+    /// The embeddings of the patches' positions as `[1, patches, channels]`, and the class token with its own.
     fn positions(
         &mut self,
         names: &EmbeddingNames,
@@ -101,12 +111,16 @@ impl Layers<'_> {
         if side == 0 || side * side * channels != of_patches.len() {
             return Err(format!("its tensor {} is not a square of patches", names.positions).into());
         }
-        let grid = self.graph.floats(&[1, side, side, channels], of_patches);
-        let mut grid = self.graph.transpose(&grid, &[0, 3, 1, 2]);
-        if [rows, columns] != [side, side] {
-            let (none, size) = (Value::default(), self.graph.integers(&[1, channels, rows, columns].map(|n| n as i64)));
-            grid = self.graph.op_with("Resize", &[&grid, &none, &none, &size], [Attribute::text("mode", "cubic")]);
-        }
+        let grid = self.graph.precomputed(|graph| {
+            let mut grid = graph.floats(&[1, side, side, channels], of_patches);
+            if [rows, columns] != [side, side] {
+                let (none, size) = (Value::default(), graph.integers(&[1, channels, rows, columns].map(|n| n as i64)));
+                grid = graph.transpose(&grid, &[0, 3, 1, 2]);
+                grid = graph.op_with("Resize", &[&grid, &none, &none, &size], [Attribute::text("mode", "cubic")]);
+                grid = graph.transpose(&grid, &[0, 2, 3, 1]);
+            }
+            graph.reshape(&grid, &[1, -1, channels as i64])
+        });
         let Some(class) = names.class else { return Ok((grid, None)) };
         let (class, position) = (self.weights(class)?, self.graph.floats(&[1, 1, channels], of_class));
         Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))

@@ -19,11 +19,13 @@ const ZERO_POINT: u8 = 128;
 /// Channels that are rotated together. More cost time and gain little.
 const BLOCK: usize = 16;
 
-/// The numbers in which a model from its publisher's files computes. Both give embeddings of the same vector space.
+/// The numbers in which a model from its publisher's files computes. All give embeddings of the same vector space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precision {
     /// 32-bit floats, as published.
     Float,
+    /// 16-bit floats, for GPUs. A CPU only imitates them.
+    Float16,
     /// 8-bit integers in the linear layers: a quarter of the memory, and about 0.6 of the time on a CPU.
     Int8,
 }
@@ -34,9 +36,20 @@ impl FromStr for Precision {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "float" => Ok(Self::Float),
+            "float16" => Ok(Self::Float16),
             "int8" => Ok(Self::Int8),
-            _ => Err("the precisions are float and int8"),
+            _ => Err("the precisions are float, float16 and int8"),
         }
+    }
+}
+
+impl std::fmt::Display for Precision {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Float => "float",
+            Self::Float16 => "float16",
+            Self::Int8 => "int8",
+        })
     }
 }
 
@@ -56,7 +69,7 @@ pub(super) enum Operand {
 impl Operand {
     /// Prepares `x`, whose tokens have `inputs` channels.
     pub(super) fn new(graph: &mut GraphBuilder, x: &Value, inputs: usize, precision: Precision) -> Self {
-        if precision == Precision::Float || !inputs.is_multiple_of(BLOCK) {
+        if precision != Precision::Int8 || !inputs.is_multiple_of(BLOCK) {
             return Self::Floats(x.clone());
         }
         let identity: Vec<f32> = (0..BLOCK * BLOCK).map(|at| f32::from(at / BLOCK == at % BLOCK)).collect();

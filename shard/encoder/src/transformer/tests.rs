@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use omma_common::error::ApiError;
 use serde_json::Value;
 
-use super::Precision::{self, Float, Int8};
+use super::Precision::{self, Float, Float16, Int8};
 use crate::inference::runtime;
 use crate::inference::session::{Execution, PictureSession};
 use crate::model::Model;
@@ -13,7 +13,7 @@ use crate::pipeline::Infer;
 use crate::tests::{config, deadline};
 use crate::{Device, Encoder, EncoderConfig, ModelSource};
 
-fn fixtures() -> PathBuf {
+pub(super) fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("models/fixtures/publishers")
 }
 
@@ -51,12 +51,12 @@ fn flip(tensor: &str) -> impl FnOnce(&mut Vec<u8>) {
 }
 
 #[tokio::test]
-async fn every_architecture_agrees_with_transformers_in_both_precisions_and_one_space() {
+async fn every_architecture_agrees_with_transformers_in_all_precisions_and_one_space() {
     let expected: Value = serde_json::from_slice(&std::fs::read(fixtures().join("expected.json")).unwrap()).unwrap();
     let picture = bytes::Bytes::from(std::fs::read(fixtures().join("picture.png")).unwrap());
     for (name, expected) in expected.as_object().unwrap() {
         let mut spaces = Vec::new();
-        for (precision, least) in [(Float, 0.999_99), (Int8, 0.995)] {
+        for (precision, least) in [(Float, 0.999_99), (Float16, 0.999_9), (Int8, 0.995)] {
             let check = |what: &str, ours: Vec<f32>, theirs: &Value| {
                 let theirs = theirs.as_array().unwrap();
                 let cosine: f64 = ours.iter().zip(theirs).map(|(a, b)| f64::from(*a) * b.as_f64().unwrap()).sum();
@@ -76,7 +76,7 @@ async fn every_architecture_agrees_with_transformers_in_both_precisions_and_one_
             assert_eq!(long.is_ok(), expected.get("texts").is_some(), "{name}: {long:?}");
             spaces.push(encoder.default_model().info().space_id.clone());
         }
-        assert_eq!(spaces[0], spaces[1], "{name}");
+        assert!(spaces.iter().all(|space| *space == spaces[0]), "{name}");
     }
 }
 
