@@ -110,6 +110,9 @@ FROM node AS shard-cuda
 LABEL org.opencontainers.image.title="Omma shard node, CUDA"
 COPY --from=cuda /opt/onnxruntime/lib /opt/onnxruntime/lib
 ENV LD_LIBRARY_PATH=/opt/onnxruntime/lib NVIDIA_VISIBLE_DEVICES=all NVIDIA_DRIVER_CAPABILITIES=compute,utility
+# For `omma model test`.
+COPY --from=builder /out/omma /usr/local/bin/
+ENV OMMA_ONNXRUNTIME=/opt/onnxruntime/lib/libonnxruntime.so
 # For newer cards the driver compiles the kernels, which takes minutes. The rest of the image is read-only.
 ENV CUDA_CACHE_PATH=/var/lib/omma/cuda-cache CUDA_CACHE_MAXSIZE=2147483648
 

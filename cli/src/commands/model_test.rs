@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use image::{ImageFormat, Rgb, RgbImage};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_encoder::{Device, Encoder, EncoderConfig, Flow, GpuTest, ModelSource};
+use omma_encoder::{Device, Encoder, EncoderConfig, Flow, GpuTest, ModelSource, Precision};
 use serde_json::json;
 
 use super::Context;
@@ -27,8 +27,14 @@ pub(crate) struct TestArgs {
     /// A name of `omma model list`, which is downloaded once, or a model's folder; the built-in model if left out.
     model: Option<PathBuf>,
     /// Device that runs the model: auto, cpu, or cuda:N. The command fails if it cannot use cuda:N.
-    #[arg(long, default_value = "auto")]
+    #[arg(long, env = "OMMA_DEVICE", default_value = "auto")]
     device: Device,
+    /// Numbers in which a model from its publisher's files computes: int8, float16 or float; chosen to suit the device if left out.
+    #[arg(long, env = "OMMA_MODEL_PRECISION", value_name = "PRECISION")]
+    model_precision: Option<Precision>,
+    /// Most pictures per inference; chosen to suit the device if left out.
+    #[arg(long, value_name = "PICTURES", value_parser = clap::value_parser!(u16).range(1..=256))]
+    max_batch: Option<u16>,
     /// The ONNX Runtime library. If left out: OMMA_ONNXRUNTIME, or else one for the CPU that is downloaded once.
     #[arg(long, value_name = "FILE")]
     onnxruntime: Option<PathBuf>,
@@ -40,32 +46,38 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         super::model::fetch_if_recommended(model).await?;
     }
     let (model, driver) = (args.model.map(ModelSource::named).unwrap_or_default(), driver(Path::new(DRIVER_FOLDER)));
-    let config = EncoderConfig { model, device: args.device, runtime_library, ..EncoderConfig::default() };
+    let (precision, max_batch) = (args.model_precision, args.max_batch.map_or(0, usize::from));
+    let config =
+        EncoderConfig { model, device: args.device, precision, max_batch, runtime_library, ..EncoderConfig::default() };
     let failed = |error: ApiError| {
-        let advice = advice(&error.message, driver.is_some()).filter(|_| error.message.contains("cannot run on"));
+        let advice = advice(&error.message).filter(|_| error.message.contains("cannot run on"));
         CliError::Failed(format!("{}{}", error.message, advice.map_or(String::new(), |text| format!("\n{text}"))))
     };
     let encoder = blocking("loading the model", || Encoder::start(config)).await?.map_err(failed)?;
     let rate = pictures_per_second(&encoder, picture()?).await.map_err(failed)?;
     let (info, device) = (encoder.default_model().info(), encoder.default_model().device());
+    let gpu = encoder.default_model().gpu_failure().map_or_else(|| info.gpu.clone(), Err);
+    if let (Err(problem), Device::Cuda(_)) = (&gpu, args.device) {
+        return Err(CliError::Failed(format!("the GPU has failed after its test: {problem}")));
+    }
     let json = || {
         let test = info.gpu.as_ref().ok();
         json!({
             "model": info.model, "library": info.runtime, "driver": driver, "device": device.to_string(),
             "precision": test.and_then(|test| test.precision).map(|own| own.to_string()),
             "agreement": test.map(|test| test.agreement), "batch": test.map(|test| test.batch),
-            "gpu_problem": info.gpu.as_ref().err(), "pictures_per_second": rate,
+            "gpu_problem": gpu.as_ref().err(), "pictures_per_second": rate,
         })
     };
     let human = || {
         let driver_text = driver.as_deref().unwrap_or("none of NVIDIA's");
         let head = format!("model      {}\nlibrary    {}\ndriver     {driver_text}", info.model, info.runtime);
         let speed = format!("speed      {rate:.1} pictures a second, of {} × {} pixels", SIZE.0, SIZE.1);
-        match &info.gpu {
+        match &gpu {
             Ok(test) => format!("{head}\n{}\n{speed}", on_gpu(device, test)),
             Err(_) if args.device == Device::Cpu => format!("{head}\ndevice     cpu\n{speed}"),
             Err(problem) => {
-                let advice = advice(problem, driver.is_some()).map_or(String::new(), |text| format!("\n{text}"));
+                let advice = advice(problem).map_or(String::new(), |text| format!("\n{text}"));
                 format!("{head}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}", problem.trim_end_matches('.'))
             }
         }
@@ -75,14 +87,13 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
 
 fn on_gpu(device: Device, GpuTest { precision, agreement, batch }: &GpuTest) -> String {
     let precision = precision.map_or(String::new(), |own| format!(", in {own}"));
-    let failed = if device == Device::Cpu { ", because the GPU has failed after its test" } else { "" };
-    format!(
-        "device     {device}{failed}{precision}, {batch} pictures at once\nagreement  cosine {agreement:.5} to the CPU"
-    )
+    format!("device     {device}{precision}, {batch} pictures at once\nagreement  cosine {agreement:.5} to the CPU")
 }
 
 /// What is missing, in plain words.
-fn advice(problem: &str, has_driver: bool) -> Option<&'static str> {
+fn advice(problem: &str) -> Option<&'static str> {
+    // A container sees the driver's folder even without a card. The second file is that of Linux on Windows.
+    let has_driver = ["/dev/nvidiactl", "/dev/dxg"].iter().any(|file| Path::new(file).exists());
     if problem.contains("cannot open shared object file") && !problem.contains("libcuda.so") {
         Some("A library of CUDA 12 or cuDNN 9 is missing: install it, and add its folder to LD_LIBRARY_PATH.")
     } else if !has_driver {

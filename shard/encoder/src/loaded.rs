@@ -6,7 +6,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
 use crate::error::{Problem, no_encoder, no_thread, unusable_model};
-use crate::inference::gpu::{self, Candidate, GpuTest, Guard};
+use crate::inference::gpu::{self, Candidate, GpuTest, Guard, SharedGpu};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{Execution, LazySession, PictureSession};
 use crate::model::{Model, OnnxGraph};
@@ -24,7 +24,7 @@ const CUDA_WORKERS: usize = 2;
 const CORES_PER_TRANSFORMER: usize = 8;
 
 const NO_CUDA: &str =
-    "this ONNX Runtime is not built for CUDA: name the library of the package onnxruntime-gpu with --onnxruntime";
+    "this ONNX Runtime is not built for CUDA: \"Use a GPU\" in the manual says how to get one that is";
 
 /// Description of a loaded model, for logs and for the vector space check.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,7 +59,7 @@ pub(crate) struct Loaded {
     pub for_requests: Workers,
     pub for_jobs: Workers,
     pub texts: TextEncoder,
-    gpu: Option<(Device, Guard)>,
+    gpu: Option<(Device, Arc<SharedGpu>)>,
 }
 
 impl LoadedModel {
@@ -118,20 +118,23 @@ impl LoadedModel {
         let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
         let setup = ModelSetup { preprocessing, dimension: dimension as usize, max_batch, shared_cores, threads };
         let model = Arc::new(model);
-        let (gpu, [of_requests, of_jobs]) = match gpu {
+        let lazy = |how| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
+        let (gpu, sessions) = match gpu {
             Ok((session, test)) => {
-                let names = [model.name.clone(), device.to_string()];
-                let guard = Guard::new(names, [session, Box::new(first)], max_batch, test.batch);
-                let shared = || Vec::from_iter((0..CUDA_WORKERS).map(|_| Box::new(guard.clone()) as Box<dyn Infer>));
-                (Some((device, guard.clone())), [shared(), shared()])
+                let gpu = SharedGpu::new([model.name.clone(), device.to_string()], session, max_batch, test.batch);
+                let on_cpu = Execution { threads: cores().div_ceil(CUDA_WORKERS), ..how };
+                let guard = |_| Box::new(Guard { gpu: gpu.clone(), cpu: lazy(on_cpu) }) as Box<dyn Infer>;
+                (Some((device, gpu.clone())), [(); 2].map(|()| Vec::from_iter((0..CUDA_WORKERS).map(guard))))
             }
             Err(_) => {
                 let open = std::iter::once(first).chain(open_others(runtime, &model, how, workers)?);
-                let lazy =
-                    |_| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
-                (None, [open.map(|session| Box::new(session) as _).collect(), (0..workers).map(lazy).collect()])
+                (
+                    None,
+                    [open.map(|session| Box::new(session) as _).collect(), (0..workers).map(|_| lazy(how)).collect()],
+                )
             }
         };
+        let [of_requests, of_jobs] = sessions;
         let for_requests = Workers::start(requests, setup.clone(), of_requests)?;
         let for_jobs = Workers::start(jobs, setup, of_jobs)?;
         Ok(Self(Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu }), Framing::Published))
@@ -139,7 +142,12 @@ impl LoadedModel {
 
     /// The device that encodes its pictures now. That is the CPU again while a GPU fails.
     pub fn device(&self) -> Device {
-        self.0.gpu.as_ref().filter(|(_, guard)| !guard.has_failed()).map_or(Device::Cpu, |(device, _)| *device)
+        self.0.gpu.as_ref().filter(|(_, gpu)| gpu.failure().is_none()).map_or(Device::Cpu, |(device, _)| *device)
+    }
+
+    /// Why the CPU has taken over from a GPU that had passed its test, if it has.
+    pub fn gpu_failure(&self) -> Option<String> {
+        self.0.gpu.as_ref()?.1.failure()
     }
 
     /// The same model, which sees pictures in another way. At first it sees them as its publisher has meant.

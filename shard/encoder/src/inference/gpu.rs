@@ -4,7 +4,7 @@ mod guard;
 
 use omma_common::vector::normalise;
 
-pub(crate) use self::guard::Guard;
+pub(crate) use self::guard::{Guard, SharedGpu};
 use super::device::Device;
 use crate::error::Problem;
 use crate::pipeline::Infer;
@@ -52,12 +52,14 @@ impl Candidate<'_> {
     pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuTest), Problem> {
         let (mut expected, mut failure) = (Vec::new(), "there is no precision to try".into());
         for precision in self.precisions.iter().copied() {
-            let mut session = (self.open)(gpu, precision)?;
-            if expected.is_empty() {
-                expected = self.on_cpu()?;
-            }
-            match self.test(session.as_mut(), &expected) {
-                Ok((agreement, batch)) => return Ok((session, GpuTest { precision, agreement, batch })),
+            let tested = (self.open)(gpu, precision).and_then(|mut session| {
+                if expected.is_empty() {
+                    expected = self.on_cpu()?;
+                }
+                Ok((self.test(session.as_mut(), &expected)?, session))
+            });
+            match tested {
+                Ok(((agreement, batch), session)) => return Ok((session, GpuTest { precision, agreement, batch })),
                 Err(problem) => failure = problem,
             }
         }
@@ -78,10 +80,8 @@ impl Candidate<'_> {
             let embeddings = match session.run(&pictures, size) {
                 Ok(embeddings) if embeddings.len() == size => embeddings,
                 Ok(_) => return Err("its answer lacks pictures".into()),
-                Err(problem) if largest == 0 => {
-                    return Err(format!("its first run has failed: {}", gist(&problem)).into());
-                }
-                Err(_) => break,
+                Err(problem) if largest > 0 && is_out_of_memory(&problem.to_string()) => break,
+                Err(problem) => return Err(format!("a batch of {size} has failed: {}", gist(&problem)).into()),
             };
             let cosines =
                 embeddings.into_iter().zip(expected.iter().cycle()).map(|(own, cpu)| cosine(own, cpu.clone()));
@@ -92,6 +92,10 @@ impl Candidate<'_> {
         }
         Ok((agreement, largest))
     }
+}
+
+fn is_out_of_memory(problem: &str) -> bool {
+    ["out of memory", "Failed to allocate", "ALLOC_FAILED"].iter().any(|words| problem.contains(words))
 }
 
 /// An error of the runtime without its places in the C++ source.

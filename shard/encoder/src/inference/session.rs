@@ -184,7 +184,9 @@ fn options(runtime: &Runtime, how: Execution) -> ort::Result<SessionBuilder> {
             .with_conv_algorithm_search(ep::cuda::ConvAlgorithmSearch::Heuristic)
             .with_conv_max_workspace(false)
             .with_arena_extend_strategy(ep::ArenaExtendStrategy::SameAsRequested);
-        builder = builder.with_execution_providers([provider.build().error_on_failure()])?;
+        // A pattern would take a second block of memory for each size of batch, after the test.
+        builder =
+            builder.with_memory_pattern(false)?.with_execution_providers([provider.build().error_on_failure()])?;
     }
     Ok(builder)
 }

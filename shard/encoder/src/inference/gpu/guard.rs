@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -12,6 +11,8 @@ use crate::pipeline::Infer;
 
 /// After a failure, larger batches are tried again so much later: another program may have needed the memory for a moment.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// So many pictures in a row whose embeddings are not finite are the GPU's fault.
+const MAX_UNUSABLE: usize = 32;
 
 /// The sizes to which batches are padded, ascending. A GPU plans and allocates anew for each size.
 pub(super) fn sizes(largest: usize) -> Vec<usize> {
@@ -20,85 +21,103 @@ pub(super) fn sizes(largest: usize) -> Vec<usize> {
     sizes
 }
 
-/// Clones share the sessions.
-#[derive(Clone)]
-pub(crate) struct Guard(Arc<Shared>);
-
-struct Shared {
+/// The session of a model on a GPU.
+pub(crate) struct SharedGpu {
     /// The model and the device, for messages.
     names: [String; 2],
     sizes: Vec<usize>,
-    /// The largest size that works; 0 if none does. It only changes while the sessions are locked.
-    limit: AtomicUsize,
-    sessions: Mutex<Sessions>,
+    state: Mutex<State>,
+    /// Why the CPU has taken over. Its readers do not wait for a batch.
+    failure: Mutex<Option<String>>,
 }
 
-struct Sessions {
-    gpu: Box<dyn Infer>,
-    cpu: Box<dyn Infer>,
+struct State {
+    session: Box<dyn Infer>,
+    /// The largest size that works; 0 if none does.
+    limit: usize,
     retry_at: Instant,
+    /// See [`MAX_UNUSABLE`].
+    unusable: usize,
 }
 
-impl Guard {
-    /// Batches have up to `max_batch` pictures, of which the GPU takes `limit` so far.
-    pub(crate) fn new(names: [String; 2], [gpu, cpu]: [Box<dyn Infer>; 2], max_batch: usize, limit: usize) -> Self {
-        let sessions = Mutex::new(Sessions { gpu, cpu, retry_at: Instant::now() + RETRY_AFTER });
-        Self(Arc::new(Shared { names, sizes: sizes(max_batch), limit: limit.into(), sessions }))
-    }
-
-    /// Whether the CPU has taken over.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.0.limit.load(Ordering::Relaxed) == 0
-    }
-
-    #[cfg(test)]
-    pub(super) fn retry_now(&self) {
-        self.0.sessions.lock().retry_at = Instant::now();
-    }
+/// What one thread runs its batches on.
+pub(crate) struct Guard {
+    pub gpu: Arc<SharedGpu>,
+    /// For what the GPU cannot do.
+    pub cpu: Box<dyn Infer>,
 }
 
 impl Infer for Guard {
     fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
         let (each, mut embeddings) = (pictures.len() / batch, Vec::with_capacity(batch));
-        // Other threads get their turns in between, so that no query waits for a whole batch on the CPU.
         while embeddings.len() < batch {
-            embeddings.extend(self.0.run_some(&pictures[embeddings.len() * each..], each)?);
+            let rest = &pictures[embeddings.len() * each..];
+            let mut done = self.gpu.run_some(rest, each).into_iter();
+            // Without any, the CPU takes one picture. It also takes those that overflow 16 bits.
+            for picture in rest.chunks(each).take(done.len().max(1)) {
+                embeddings.push(match done.next().filter(|embedding| is_finite(embedding)) {
+                    Some(embedding) => embedding,
+                    None => self.cpu.run(picture, 1)?.pop().ok_or("the output is empty")?,
+                });
+            }
         }
         Ok(embeddings)
     }
+
+    fn rest(&mut self) {
+        self.cpu.rest();
+    }
 }
 
-impl Shared {
-    /// Embeds the first of `pictures`, which have `each` numbers: as many as the GPU takes, or else one on the CPU.
-    fn run_some(&self, pictures: &[f32], each: usize) -> Result<Vec<Vec<f32>>, Problem> {
-        let Sessions { gpu, cpu, retry_at } = &mut *self.sessions.lock();
-        let (count, known) = (pictures.len() / each, self.limit.load(Ordering::Relaxed));
-        let allowed = if Instant::now() < *retry_at { known } else { usize::MAX };
+impl SharedGpu {
+    /// Batches have up to `max_batch` pictures, of which the GPU takes `limit` so far.
+    pub(crate) fn new(names: [String; 2], session: Box<dyn Infer>, max_batch: usize, limit: usize) -> Arc<Self> {
+        let state = Mutex::new(State { session, limit, retry_at: Instant::now() + RETRY_AFTER, unusable: 0 });
+        Arc::new(Self { names, sizes: sizes(max_batch), state, failure: Mutex::new(None) })
+    }
+
+    /// Why the CPU has taken over, if it has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
+    }
+
+    #[cfg(test)]
+    pub(super) fn retry_now(&self) {
+        self.state.lock().retry_at = Instant::now();
+    }
+
+    /// Embeds as many of `pictures` as the GPU takes. Each has `each` numbers.
+    fn run_some(&self, pictures: &[f32], each: usize) -> Vec<Vec<f32>> {
+        let (state, count) = (&mut *self.state.lock(), pictures.len() / each);
+        let allowed = if Instant::now() < state.retry_at { state.limit } else { usize::MAX };
         let mut untried = Vec::from_iter(self.sizes.iter().copied().filter(|size| *size <= allowed));
         untried.truncate(untried.partition_point(|size| *size < count) + 1);
         let (mut embeddings, mut size, mut failure) = (Vec::new(), 0, None);
         while let Some(next) = untried.pop().filter(|_| size == 0) {
-            match run_padded(gpu.as_mut(), &pictures[..count.min(next) * each], each, next) {
+            match run_padded(state.session.as_mut(), &pictures[..count.min(next) * each], each, next) {
                 Ok(done) => (embeddings, size) = (done, next),
-                Err(problem) => (failure, *retry_at) = (Some(problem), Instant::now() + RETRY_AFTER),
+                Err(problem) => failure = Some(super::gist(&problem)),
             }
         }
-        if failure.is_some() || size > known {
-            self.set_limit(size, failure);
+        for embedding in &embeddings {
+            state.unusable = if is_finite(embedding) { 0 } else { state.unusable + 1 };
         }
-        embeddings.resize(embeddings.len().max(1), vec![f32::NAN]);
-        // A single picture may overflow 16 bits.
-        for (embedding, picture) in embeddings.iter_mut().zip(pictures.chunks(each)) {
-            if !embedding.iter().all(|number| number.is_finite()) {
-                *embedding = cpu.run(picture, 1)?.pop().ok_or("the output is empty")?;
-            }
+        if size > 0 && state.unusable >= MAX_UNUSABLE {
+            (size, failure) = (0, Some("its embeddings are not finite".to_owned()));
         }
-        Ok(embeddings)
+        if failure.is_some() {
+            state.retry_at = Instant::now() + RETRY_AFTER;
+        }
+        if failure.is_some() || size > state.limit {
+            self.report(std::mem::replace(&mut state.limit, size), size, failure);
+        }
+        embeddings
     }
 
-    fn set_limit(&self, limit: usize, failure: Option<Problem>) {
-        let ([model, device], problem) = (&self.names, failure.as_ref().map(super::gist));
-        match (self.limit.swap(limit, Ordering::Relaxed), limit) {
+    /// Tells of a new limit.
+    fn report(&self, old: usize, new: usize, problem: Option<String>) {
+        let [model, device] = &self.names;
+        match (old, new) {
             (0, 0) => {}
             (_, 0) => tracing::error!(
                 model,
@@ -107,12 +126,15 @@ impl Shared {
                 "the GPU has failed: the CPU encodes until it works again, which may need a restart"
             ),
             (0, _) => tracing::info!(model, device, "the GPU works again"),
-            (old, new) if new < old => {
-                tracing::warn!(model, device, problem, batch = new, "the GPU takes only smaller batches");
-            }
+            _ if new < old => tracing::warn!(model, device, problem, batch = new, "the GPU takes only smaller batches"),
             _ => {}
         }
+        *self.failure.lock() = problem.filter(|_| new == 0);
     }
+}
+
+fn is_finite(embedding: &[f32]) -> bool {
+    embedding.iter().all(|number| number.is_finite())
 }
 
 /// Runs a batch of `size` that begins with `pictures`, and returns their embeddings.

@@ -58,7 +58,7 @@ fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
     assert!(good.precision == Some(Precision::Float16) && good.batch == BATCH && good.agreement > 0.9999, "{good:?}");
     for (gpu, says) in [
         (None, "no driver"),
-        (Some(fake(Some(0), None)), "first run has failed: out of memory"),
+        (Some(fake(Some(0), None)), "a batch of 1 has failed: out of memory"),
         (Some(fake(None, Some(|all| all[0][0] = f32::NAN))), "not those of the CPU"),
         (Some(fake(None, Some(|all| all.reverse()))), "not those of the CPU"),
         (Some(fake(None, Some(|all| all.iter_mut().skip(BATCH - 1).for_each(|last| last.reverse())))), "not those"),
@@ -86,7 +86,8 @@ fn run(guard: &mut Guard, devices: [&Fake; 2], count: usize) -> [Vec<usize>; 2] 
 
 fn guarded() -> (Guard, Fake, Fake) {
     let (gpu, cpu) = (Fake::default(), Fake::default());
-    (Guard::new(Default::default(), [Box::new(gpu.clone()), Box::new(cpu.clone())], BATCH, BATCH), gpu, cpu)
+    let shared = SharedGpu::new(Default::default(), Box::new(gpu.clone()), BATCH, BATCH);
+    (Guard { gpu: shared, cpu: Box::new(cpu.clone()) }, gpu, cpu)
 }
 
 #[test]
@@ -105,9 +106,11 @@ fn no_picture_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
     gpu.0.lock().memory = Some(0);
     assert_eq!(run(&mut guard, [&gpu, &cpu], 3), [vec![4, 1], vec![1; 3]]);
     gpu.0.lock().memory = None;
-    assert!(run(&mut guard, [&gpu, &cpu], 2) == [vec![], vec![1; 2]] && guard.has_failed());
-    guard.retry_now();
-    assert!(run(&mut guard, [&gpu, &cpu], 2) == [vec![4], vec![]] && !guard.has_failed());
+    assert!(
+        run(&mut guard, [&gpu, &cpu], 2) == [vec![], vec![1; 2]] && guard.gpu.failure().unwrap() == "out of memory"
+    );
+    guard.gpu.retry_now();
+    assert!(run(&mut guard, [&gpu, &cpu], 2) == [vec![4], vec![]] && guard.gpu.failure().is_none());
     assert_eq!(run(&mut guard, [&gpu, &cpu], 20), [vec![32], vec![]]);
 }
 
@@ -115,7 +118,15 @@ fn no_picture_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
 fn a_picture_that_overflows_goes_to_the_cpu() {
     let (mut guard, gpu, cpu) = guarded();
     gpu.0.lock().damage = Some(|all| all[1][7] = f32::INFINITY);
-    assert!(run(&mut guard, [&gpu, &cpu], 4) == [vec![4], vec![1]] && !guard.has_failed());
+    assert!(run(&mut guard, [&gpu, &cpu], 4) == [vec![4], vec![1]] && guard.gpu.failure().is_none());
+}
+
+#[test]
+fn a_gpu_that_gives_no_finite_embedding_has_failed() {
+    let (mut guard, gpu, cpu) = guarded();
+    gpu.0.lock().damage = Some(|all| all.iter_mut().for_each(|one| one.fill(f32::NAN)));
+    assert_eq!(run(&mut guard, [&gpu, &cpu], BATCH), [vec![BATCH], vec![1; BATCH]]);
+    assert!(run(&mut guard, [&gpu, &cpu], 1) == [vec![], vec![1]] && guard.gpu.failure().is_some());
 }
 
 #[test]
