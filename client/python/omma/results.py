@@ -65,6 +65,7 @@ __all__ = [
     "Report",
     "Status",
     "Subscription",
+    "_Displayed",  # The reference links to it.
 ]
 
 # Most pictures that a notebook displays for one result.
@@ -72,7 +73,7 @@ _MAX_DISPLAYED = 60
 
 
 class _Displayed:
-    """@public A record that fetches its thumbnail when a notebook displays it. That is no field, so `asdict` omits it."""
+    """A record that fetches its thumbnail when a notebook displays it. That is no field, so `asdict` omits it."""
 
     _thumbnails: Thumbnails | None = None
 
