@@ -109,7 +109,11 @@ pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
             Ok(answer) => answered += answer.results.len(),
             Err(status) => {
                 let limit = metadata_of(&status, "limit_name");
-                ensure!(limit.as_deref() == Some("request-memory-mib"), "{status:?}");
+                // The coordinator's share admits more than that of a node's encoder.
+                ensure!(
+                    matches!(limit.as_deref(), Some("request-memory-mib" | "bytes of waiting pictures")),
+                    "{status:?}"
+                );
                 refused += 1;
             }
         }
