@@ -10,19 +10,21 @@ use prost::Message;
 pub(crate) fn change_digests(state: &Store, group: u32) -> Result<()> {
     let table = offline::table(state, group)?;
     let entries: Vec<_> = table.prefix(b"c").collect::<Result<_, _>>()?;
-    ensure!(!entries.is_empty(), "group {group} has no collections");
     let mut batch = Batch::default();
     for (key, value) in entries {
         let (body, _) = value.split_last_chunk::<4>().context("too short")?;
         let mut stored = StoredCollection::decode(&body[1..])?;
         let mut digest = stored.digest.to_vec();
-        *digest.first_mut().context("no digest")? ^= 1;
+        // A collection has none before its first image in this group.
+        let Some(first) = digest.first_mut() else { continue };
+        *first ^= 1;
         stored.digest = digest.into();
         let mut sealed = vec![body[0]];
         stored.encode(&mut sealed)?;
         sealed.extend(crc32fast::hash(&sealed).to_le_bytes());
         batch.insert(key, sealed);
     }
+    ensure!(!batch.is_empty(), "group {group} has no collection with images");
     table.apply(batch)?;
     Ok(state.flush()?)
 }
