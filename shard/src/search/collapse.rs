@@ -1,6 +1,8 @@
 //! Limits the hits for each value of an attribute.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
 
 use omma_common::attribute_keys::value_key;
@@ -13,6 +15,8 @@ use crate::group::state_machine::StateError;
 
 /// A round that finds no hit, and rules out little more than it has seen, doubles the candidates of the next one, up to so many.
 const MOST_CANDIDATES: usize = 4096;
+/// A round rules out the images of full values with about so many bytes. Those of further ones are refused one by one.
+const MAX_FULL_BYTES: usize = 256 << 10;
 /// After this time no further round begins. Meanwhile the snapshot keeps the writes of all tenants in memory.
 const MAX_TIME: Duration = Duration::from_secs(5);
 
@@ -27,12 +31,20 @@ impl Search<'_> {
         let (mut depth, begun) = (self.limit, Instant::now());
         while begun.elapsed() < MAX_TIME {
             let (found, before) = (self.best(&scope, depth)?, kept.len());
-            let (seen, mut full) = (Vec::from_iter(found.iter().map(|candidate| candidate.doc)), Vec::new());
+            let seen = Vec::from_iter(found.iter().map(|candidate| candidate.doc));
+            let (mut full, mut full_bytes) = (HashMap::new(), 0);
             for candidate in found {
                 let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
                 let collapsed_by = value_fingerprints(value.as_ref());
                 let is_admitted = !self.shown.contains(&candidate.id) && values.try_admit_partial(&collapsed_by);
-                full.extend(values.full_among(value.as_ref()));
+                if full_bytes < MAX_FULL_BYTES {
+                    for one in values.full_among(value.as_ref()) {
+                        if let Entry::Vacant(new) = full.entry(value_key(&one)) {
+                            full_bytes += new.key().len();
+                            new.insert(one);
+                        }
+                    }
+                }
                 kept.extend(is_admitted.then_some(Candidate { collapsed_by, ..candidate }));
             }
             if seen.len() < depth || kept.len() >= wanted {
@@ -43,14 +55,12 @@ impl Search<'_> {
             if let Cow::Borrowed(_) = scope {
                 scope = Cow::Owned(self.selected.narrowable());
             }
-            full.sort_by_cached_key(value_key);
-            full.dedup();
             if let Some(allowed) = &mut scope.to_mut().allowed {
                 allowed.remove_keys(seen.into_iter());
                 let left = allowed.len();
                 // An image that has got a full value since the snapshot is left out, as it would be a moment later.
                 self.snapshot
-                    .select_now(&is_in(attribute, full))?
+                    .select_now(&is_in(attribute, full.into_values()))?
                     .iter()
                     .for_each(|of_full| allowed.remove_all(of_full));
                 let is_stuck = kept.len() == before && left - allowed.len() < depth;
