@@ -19,10 +19,11 @@ use std::sync::{Arc, OnceLock};
 pub use fjall::Slice as Value;
 use fjall::config::PartitioningPolicy;
 use fjall::{Database, KeyspaceCreateOptions};
+use parking_lot::Mutex;
 
 pub use self::batch::Batch;
 pub(crate) use self::batch::{Lookup, Staged};
-use self::view::Source;
+use self::view::Loans;
 pub use self::view::TableView;
 
 /// Size of a table's memtable: changes in memory that no sorted file has yet.
@@ -114,6 +115,7 @@ struct StoreInner {
     database: Database,
     path: PathBuf,
     fatal_error: OnceLock<StoreError>,
+    loans: Mutex<Loans>,
 }
 
 impl StoreInner {
@@ -145,7 +147,8 @@ impl Store {
             StoreError::Io { path, source } => StoreError::Open { path, source },
             known => known,
         })?;
-        let store = Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error: OnceLock::new() }));
+        let (fatal_error, loans) = Default::default();
+        let store = Self(Arc::new(StoreInner { database, path: path.to_owned(), fatal_error, loans }));
         let written = recovery::skip_used_sequence_numbers(path, &store.0.database);
         if matches!(written, Err(fjall::Error::Poisoned)) {
             // A compaction that was due may have met damage already.
@@ -177,7 +180,7 @@ impl Store {
                 .filter_block_partitioning_policy(but_new_files())
         };
         let keyspace = self.0.database.keyspace(name, options).map_err(|e| self.0.error(e))?;
-        Ok(Table(TableView { source: Source::Current, keyspace, inner: self.0.clone() }))
+        Ok(Table(TableView { moment: None, keyspace, inner: self.0.clone() }))
     }
 
     /// Removes a table with all its entries, if it exists. Running reads of the table can continue.
@@ -219,10 +222,10 @@ impl Deref for Table {
 }
 
 impl Table {
-    /// A snapshot of the table. While it exists, or an iterator does, space of entries removed later is not freed, and **all that is
-    /// written to the store stays in memory**. So a slow reader needs [`TableView::pinned`].
+    /// A snapshot of the table. While it exists, or an iterator does, the memtables and the files of its moment are kept, and at most
+    /// about one memtable of later writes.
     pub fn view(&self) -> TableView {
-        TableView { source: Source::Snapshot(self.0.inner.database.snapshot()), ..self.0.clone() }
+        self.0.of_this_moment()
     }
 
     /// Size of the table's sorted files in bytes, without the journal.
@@ -248,7 +251,8 @@ impl Table {
     /// Makes all changes of `batch`, atomically even if the process crashes.
     pub fn apply(&self, batch: Batch) -> Result<(), StoreError> {
         let TableView { keyspace, inner, .. } = &self.0;
-        let mut changes = inner.database.batch();
+        let (mut changes, bytes) = (inner.database.batch(), batch.memory_bytes());
+        let _ended = inner.loans.lock().count(bytes);
         for (key, value) in batch.0 {
             match value {
                 Some(value) => changes.insert(keyspace, key, value),

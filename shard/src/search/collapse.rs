@@ -17,7 +17,7 @@ use crate::group::state_machine::StateError;
 const MOST_CANDIDATES: usize = 4096;
 /// A round rules out the images of full values with about so many bytes. Those of further ones are refused one by one.
 const MAX_FULL_BYTES: usize = 256 << 10;
-/// After this time no further round begins. Meanwhile the snapshot keeps the writes of all tenants in memory.
+/// After this time no further round begins. Nobody can cancel the work meanwhile.
 const MAX_TIME: Duration = Duration::from_secs(5);
 
 impl Search<'_> {

@@ -24,6 +24,12 @@ impl Batch {
         self.0.len()
     }
 
+    /// About what its changes take in a memtable.
+    pub(super) fn memory_bytes(&self) -> usize {
+        const OF_ENTRY: usize = 100;
+        self.0.iter().map(|(key, value)| OF_ENTRY + key.len() + value.as_ref().map_or(0, |value| value.len())).sum()
+    }
+
     /// Whether nothing would change.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

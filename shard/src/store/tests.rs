@@ -44,6 +44,25 @@ fn what_a_view_has_kept_is_released_without_further_writes() {
 }
 
 #[test]
+fn no_slow_reader_keeps_the_writes_of_other_tables_in_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(&dir);
+    let (table, other) = (store.table("t").unwrap(), store.table("other").unwrap());
+    ["a", "b"].iter().for_each(|key| table.insert(key, "old").unwrap());
+    let view = table.view();
+    let iterators = [view.prefix(b""), table.prefix(b"")];
+    for _ in 0..24 {
+        table.insert("a", "new").and_then(|()| table.remove("b")).unwrap();
+        other.insert("large", vec![0; MEMTABLE_BYTES as usize / 4]).unwrap();
+        other.release_old_versions().unwrap();
+    }
+    table.compact().unwrap();
+    assert!(most_versions(dir.path()) < 10);
+    assert_eq!(view.get("a").unwrap().unwrap(), b"old");
+    assert_eq!(iterators.map(keys), [[b"a", b"b"]; 2]);
+}
+
+#[test]
 fn a_pinned_view_outlasts_compactions_and_keeps_no_later_writes() {
     let dir = tempfile::tempdir().unwrap();
     let table = open(&dir).table("t").unwrap();

@@ -19,7 +19,7 @@ use crate::images::store::slots::Slots;
 use crate::images::{DocId, Expiry, ImageState, schema_of};
 use crate::store::TableView;
 
-/// Entries that are applied later do not change what it finds. It must not be kept for long: see [`crate::store::Table::view`].
+/// Entries that are applied later do not change what it finds. See [`crate::store::Table::view`] for what it keeps.
 pub(crate) struct Snapshot {
     /// Also keeps its generation open.
     pub(super) data: Arc<ReplicaData>,

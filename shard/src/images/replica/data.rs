@@ -54,7 +54,7 @@ pub(in crate::images) struct ReplicaData {
 pub(super) struct Published {
     pub(super) applied: u64,
     pub(super) slots: Arc<Slots>,
-    /// The table at that moment, while a batch is written. It is not kept for longer: see [`crate::store::Table::view`].
+    /// The table at that moment, while a batch is written.
     pub(super) table: Option<TableView>,
     /// Each read of vector indexes has a clone.
     pub(super) lease: Arc<()>,
