@@ -1834,6 +1834,9 @@ pub struct StoredCollection {
     /// Size of its events, with their keys.
     #[prost(uint64, tag = "9")]
     pub event_bytes: u64,
+    /// Size of the largest attributes that one of its images has ever had here.
+    #[prost(uint64, tag = "10")]
+    pub largest_attribute_bytes: u64,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -2586,7 +2589,7 @@ pub struct PutRecords {
     /// The group, as the origin of the events.
     #[prost(uint32, tag = "6")]
     pub group_id: u32,
-    /// The request has further images that were not ready in time. A retry may add them.
+    /// The request has further images: they follow in other commands, or were not ready in time. A retry may add them.
     #[prost(bool, tag = "7")]
     pub is_partial: bool,
     /// For records with an update.
@@ -2716,6 +2719,9 @@ pub struct DeleteRecords {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// See PutRecords.is_partial.
+    #[prost(bool, tag = "4")]
+    pub is_partial: bool,
 }
 impl ::prost::Name for DeleteRecords {
     const NAME: &'static str = "DeleteRecords";

@@ -83,7 +83,7 @@ impl ShardApi {
         let (shard, header) = self.local_replica(request.header)?;
         self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
         let command =
-            Command::Delete(DeleteRecords { ids: request.ids, versions: vec![], expected_etags: request.if_match });
+            Command::Delete(DeleteRecords { ids: request.ids, expected_etags: request.if_match, ..Default::default() });
         let (outcome, applied_index) =
             shard.propose_command(command_for(&header, &request.request_id, command), deadline).await?;
         let ImageOutcome { deleted_count, collection_uid, .. } = outcome;

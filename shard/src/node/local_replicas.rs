@@ -106,7 +106,8 @@ impl Node {
         let state = blocking(move || ImageState::open_with(store, group, &config, preloaded)).await?;
         let replica = self.host.start(group, Arc::new(state.clone())).await?;
         let write_budgets = Arc::new(ClientSemaphores::new(write_cost::BUDGET));
-        let shard = LocalReplica { replica, state, accounts: self.accounts.clone(), write_budgets };
+        let measurements = Arc::new(ClientSemaphores::new(1));
+        let shard = LocalReplica { replica, state, accounts: self.accounts.clone(), write_budgets, measurements };
         self.shards.write().insert(group, shard.clone());
         Ok(shard)
     }

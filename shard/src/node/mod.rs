@@ -27,6 +27,7 @@ mod replica_safety;
 mod retry_window;
 mod schemas;
 mod slots;
+mod split;
 mod stores;
 mod subscriptions;
 mod tenants;
@@ -142,6 +143,8 @@ pub(crate) struct LocalReplica {
     accounts: Arc<Accounts>,
     /// What the commands of each tenant that are under way may cost.
     write_budgets: Arc<ClientSemaphores>,
+    /// Limits the threads on which a tenant's writes are sized up.
+    measurements: Arc<ClientSemaphores>,
 }
 
 /// The parts of a node; `api` serves them.

@@ -82,6 +82,17 @@ impl LocalReplica {
 
     pub(crate) async fn propose_command(
         &self,
+        mut request: ImageCommand,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        match request.command.take() {
+            Some(Command::Delete(delete)) => self.propose_delete(request, delete, deadline).await,
+            command => self.propose_whole(ImageCommand { command, ..request }, deadline).await,
+        }
+    }
+
+    pub(super) async fn propose_whole(
+        &self,
         command: ImageCommand,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {

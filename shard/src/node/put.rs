@@ -20,14 +20,15 @@ use omma_proto::v1::Filter;
 
 use super::propose::command_for;
 use super::subscriptions::Watchlist;
-use super::{LocalReplica, Node, blocking};
+use super::{LocalReplica, Node, blocking, split};
 use crate::group::state_machine::StateError;
 use crate::images::{Document, Expiry, ImageState};
 
-/// After this time, no further record is evaluated. Meanwhile a snapshot keeps the writes of all tenants in memory.
+/// After this time, no further record is evaluated. Other writes of the collection may be waiting.
 const MAX_EVALUATION: Duration = Duration::from_secs(5);
 
 /// A write that makes events.
+#[derive(Clone)]
 pub(crate) struct Put<'a> {
     pub(crate) header: &'a GroupRequestHeader,
     pub(crate) request_id: &'a str,
@@ -40,6 +41,28 @@ pub(crate) struct Put<'a> {
 impl Node {
     /// Proposes the first records of a put, as far as their events fit. Returns their outcome and the log index.
     pub(crate) async fn propose_put(
+        &self,
+        shard: &LocalReplica,
+        mut put: Put<'_>,
+        deadline: Deadline,
+    ) -> Result<(ImageOutcome, u64), ApiError> {
+        let (mut rest, mut outcome, mut index) = (std::mem::take(&mut put.command.records), ImageOutcome::default(), 0);
+        for length in shard.command_lengths(put.header.collection_uid, rest.iter().map(|record| &record.id)).await? {
+            let mut part = put.clone();
+            part.command.records = rest.drain(..length).collect();
+            part.command.is_partial |= !rest.is_empty();
+            let applied = self.propose_part(shard, part, deadline).await?;
+            let is_cut_short = applied.0.effects.len() < length;
+            split::join(&mut outcome, applied.0);
+            index = applied.1;
+            if is_cut_short {
+                break;
+            }
+        }
+        Ok((outcome, index))
+    }
+
+    async fn propose_part(
         &self,
         shard: &LocalReplica,
         put: Put<'_>,

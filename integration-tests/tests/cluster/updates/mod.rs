@@ -2,6 +2,7 @@
 
 mod commands;
 mod concurrent;
+mod large;
 
 use anyhow::{Result, ensure};
 use omma_client::attributes::{integer, string, timestamp};

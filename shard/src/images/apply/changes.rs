@@ -77,7 +77,8 @@ impl<'a> PendingChanges<'a> {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known) => known,
         };
-        let is_partial = matches!(&operation, Command::Put(put) if put.is_partial);
+        let is_partial = matches!(&operation, Command::Put(put) if put.is_partial)
+            || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
         let remaining = retry::remaining(operation, &known);
         let duplicates = retry::duplicates(&stored, remaining.as_ref());
