@@ -53,6 +53,17 @@ services:
     environment: {<<: *shard-environment, OMMA_ADVERTISE: "shard-2:7701"}
     volumes: ["shard-2:/var/lib/omma"]
 
+  # A GPU for all shard nodes. `--profile gpu up` starts it, if NVIDIA's container toolkit is installed.
+  encoder:
+    <<: *server
+    image: omma-shard-cuda:dev
+    build: {context: .., dockerfile: deploy/Dockerfile, target: shard-cuda}
+    profiles: [gpu]
+    command: [encoder, --name=encoder, "--device=cuda:0"]
+    environment: *shard-environment
+    volumes: ["encoder:/var/lib/omma"]
+    deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1, capabilities: [gpu]}]}}}
+
   # Not started by `up`. For `run --rm cli …`.
   cli:
     image: omma-cli:dev
@@ -103,5 +114,6 @@ volumes:
   shard-0:
   shard-1:
   shard-2:
+  encoder:
   cli:
   prometheus:

@@ -29,7 +29,7 @@ pub(crate) struct Cli {
 }
 
 /// Commands that run servers, and the ids of the flags that are not for them.
-const SERVER_COMMANDS: [&str; 4] = ["serve", "shard", "coordinator", "demo"];
+const SERVER_COMMANDS: [&str; 5] = ["serve", "shard", "coordinator", "encoder", "demo"];
 const CLIENT_FLAGS: [&str; 3] = ["endpoint", "ca", "api_key"];
 
 impl Cli {
@@ -127,7 +127,8 @@ pub(crate) enum Command {
     /// Create a certificate authority and certificates for a cluster
     ///
     /// The authority is ca.pem and ca.key in FOLDER; existing ones are kept. It signs new certificates for shard nodes
-    /// (shard.pem), coordinators (coordinator.pem) and the public port (public.pem), each with a .key file.
+    /// (shard.pem), coordinators (coordinator.pem), encoder nodes (encoder.pem) and the public port (public.pem),
+    /// each with a .key file.
     Certs(certs::CertsArgs),
     /// Print a script with which a shell completes commands and options
     ///
@@ -145,6 +146,10 @@ pub(crate) enum Command {
     /// Run a coordinator, with the flags of omma-coordinator
     #[command(disable_help_flag = true)]
     Coordinator(Forwarded),
+    /// Lend this machine's GPU to a cluster: run its models, without data and without a vote
+    ///
+    /// The node gets the models from the cluster, needs no open port, and can be stopped at any moment.
+    Encoder(Box<processes::EncoderCommand>),
 }
 
 /// Flags that are passed on to a server.
@@ -186,6 +191,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Completions { shell } => print(&completions(shell)),
         Command::RuntimeLibrary => runtime_library::run(context.output).await,
         Command::Shard(forwarded) => processes::shard_command(forwarded.flags).await,
+        Command::Encoder(command) => processes::encoder_command(*command).await,
         Command::Coordinator(forwarded) => processes::coordinator_command(forwarded.flags).await,
     }
 }

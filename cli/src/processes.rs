@@ -80,6 +80,29 @@ pub(crate) struct CoordinatorCommand {
     telemetry: TelemetryArgs,
 }
 
+#[derive(Debug, clap::Args)]
+pub(crate) struct EncoderCommand {
+    #[command(flatten)]
+    node: omma_shard::EncoderNodeArgs,
+    /// Address for metrics and probes over HTTP; off for none. Port 0 takes a free port.
+    #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = admin::OFF)]
+    admin_listen: String,
+    #[command(flatten)]
+    telemetry: TelemetryArgs,
+}
+
+/// `omma encoder`: runs an encoder node until a signal ends it.
+pub(crate) async fn encoder_command(
+    EncoderCommand { mut node, admin_listen, telemetry: logs }: EncoderCommand,
+) -> Result<(), CliError> {
+    let _telemetry = telemetry("omma-encoder", &logs)?;
+    node.onnxruntime = Some(crate::runtime_library::locate(node.onnxruntime).await?);
+    let (shutdown, probes) = (Shutdown::on_signals(), Probes::default());
+    let _admin = Admin::serve(&admin_listen, vec![probes.clone()]).await?;
+    let ended = omma_shard::run_encoder_node(node, probes, shutdown).await;
+    ended.map_err(|e| CliError::Failed(format!("the encoder node ended: {e}")))
+}
+
 /// Parses a server's flags. Like clap, ends the process after --help and after errors.
 fn read<T: Parser>(name: &str, flags: Vec<OsString>) -> T {
     T::parse_from(std::iter::once(OsString::from(name)).chain(flags))

@@ -29,19 +29,25 @@ pub struct Recommended {
     pub megabytes: u32,
     /// Whether Omma's results with these weights have been measured.
     pub is_measured: bool,
+    /// The side of its pictures in pixels, if that is not the publisher's. It is a vector space of its own then.
+    pub side: Option<u32>,
 }
 
+const SIGLIP2: Recommended = Recommended {
+    name: "siglip2",
+    repository: "google/siglip2-base-patch16-224",
+    commit: "75de2d55ec2d0b4efc50b3e9ad70dba96a7b2fa2",
+    licence: "Apache-2.0",
+    purpose: "sentences in many languages",
+    megabytes: 1535,
+    is_measured: true,
+    side: None,
+};
+
 /// Models with a text tower come first, best first.
-pub const RECOMMENDED: [Recommended; 3] = [
-    Recommended {
-        name: "siglip2",
-        repository: "google/siglip2-base-patch16-224",
-        commit: "75de2d55ec2d0b4efc50b3e9ad70dba96a7b2fa2",
-        licence: "Apache-2.0",
-        purpose: "sentences in many languages",
-        megabytes: 1535,
-        is_measured: true,
-    },
+pub const RECOMMENDED: [Recommended; 4] = [
+    SIGLIP2,
+    Recommended { name: "siglip2-160", purpose: "the same, twice as fast, less exact", side: Some(160), ..SIGLIP2 },
     // The main branch of OpenAI's own B/32 has no safetensors.
     Recommended {
         name: "clip-b32",
@@ -51,6 +57,7 @@ pub const RECOMMENDED: [Recommended; 3] = [
         purpose: "English sentences",
         megabytes: 607,
         is_measured: false,
+        side: None,
     },
     Recommended {
         name: "dinov2-small",
@@ -60,6 +67,7 @@ pub const RECOMMENDED: [Recommended; 3] = [
         purpose: "pictures only, no words",
         megabytes: 88,
         is_measured: true,
+        side: None,
     },
 ];
 
@@ -77,7 +85,12 @@ pub fn repository(name: &str) -> Option<&str> {
 /// The folder into which `omma model get NAME` fetches; it may not exist yet. `None` if `name` stands for no
 /// repository, or if there is no cache folder.
 pub fn folder(name: &str) -> Option<PathBuf> {
-    Some(cache::folder()?.join("models").join(repository(name)?))
+    let own = cache::folder()?.join("models").join(repository(name)?);
+    Some(
+        recommended(name)
+            .filter(|model| model.side.is_some())
+            .map_or(own.clone(), |model| own.with_file_name(model.name)),
+    )
 }
 
 /// The name by which a cluster knows a model, from that of its folder or repository. It is a valid name of a collection.
@@ -128,7 +141,9 @@ mod tests {
 
     #[test]
     fn a_name_and_its_repository_are_the_same_model() {
-        for model in &RECOMMENDED {
+        assert_ne!(folder("siglip2-160").unwrap(), folder("siglip2").unwrap());
+        assert_eq!(name_in_cluster(&folder("siglip2-160").unwrap().to_string_lossy()), "siglip2-160");
+        for model in RECOMMENDED.iter().filter(|model| model.side.is_none()) {
             assert_eq!((recommended(model.name), recommended(model.repository)), (Some(model), Some(model)));
             assert_eq!(folder(model.name), folder(model.repository));
         }

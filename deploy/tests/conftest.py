@@ -85,6 +85,7 @@ def is_hook(thing: dict) -> bool:
 
 
 GPU = {"shard": {"gpu": {"enabled": True, "runtimeClassName": "nvidia", "count": 2}}}
+POOL = {"encoders": {"enabled": True, "autoscaling": {"prometheus": "http://prometheus.monitoring:9090"}}}
 PLAIN = {"tls": {"enabled": False}, "auth": {"enabled": False}}
 EXISTING = {
     "tls": {"source": "existing", "existing": {"public": "a", "coordinator": "b", "shard": "c"}},
@@ -143,6 +144,7 @@ MATRIX = {
     "cert-manager": {"tls": {"source": "certManager", "extraNames": ["search.example.com"]}},
     "cert-manager, own issuer": {"tls": {"source": "certManager", "certManager": {"issuer": "x", "kind": "ClusterIssuer"}}},
     "gpu": GPU,
+    "encoders": POOL,
     "monitored": MONITORED,
     "exposed and connected": EXPOSED | CONNECTED,
     "five replicas": {"cluster": {"replication": 5, "groups": 10}, "shard": {"replicas": 5}},

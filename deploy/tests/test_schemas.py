@@ -12,6 +12,7 @@ VERSIONS = ["1.28", "1.37"]
 # Kinds that those schemas do not have.
 FOREIGN = {
     "monitoring.coreos.com/v1": {"ServiceMonitor", "PrometheusRule"},
+    "keda.sh/v1alpha1": {"ScaledObject"},
     "cert-manager.io/v1": {"Issuer", "Certificate"},
     "gateway.networking.k8s.io/v1": {"HTTPRoute", "BackendTLSPolicy"},
 }

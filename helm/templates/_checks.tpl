@@ -80,7 +80,7 @@
 {{- fail "auth.jwt needs issuer, audience and jwksConfigMap, and auth.enabled." -}}
 {{- end -}}
 {{- if and $tls.enabled (ne $tls.source "generated") -}}
-{{- range $name := list "public" "coordinator" "shard" -}}
+{{- range $name := include "omma.certified" . | splitList " " -}}
 {{- if and (eq $tls.source "existing") (not (index $tls.existing $name)) -}}
 {{- fail (printf "tls.source is existing, but tls.existing.%s is empty. Set it to a secret with tls.crt, tls.key and ca.crt, or choose another tls.source." $name) -}}
 {{- end -}}

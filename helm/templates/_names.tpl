@@ -12,6 +12,7 @@
 
 {{- define "omma.coordinator" -}}{{ include "omma.fullname" . }}-coordinator{{- end -}}
 {{- define "omma.shard" -}}{{ include "omma.fullname" . }}-shard{{- end -}}
+{{- define "omma.encoder" -}}{{ include "omma.fullname" . }}-encoder{{- end -}}
 {{- define "omma.backup" -}}{{ include "omma.fullname" . }}-backup{{- end -}}
 {{/* The headless service that gives each shard pod a DNS name, even before it is ready. */}}
 {{- define "omma.peers" -}}{{ include "omma.fullname" . }}-shard-peers{{- end -}}
@@ -47,7 +48,7 @@ helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace 
 {{ include "omma.shard" .root }}-{{ .ordinal }}.{{ include "omma.peers" .root }}.{{ .root.Release.Namespace }}.svc:7701
 {{- end -}}
 
-{{/* Secret with a certificate (public, coordinator or shard): (dict "root" . "name" "public"). */}}
+{{/* Secret with a certificate (public, coordinator, shard or encoder): (dict "root" . "name" "public"). */}}
 {{- define "omma.tlsSecret" -}}
 {{- if eq .root.Values.tls.source "existing" -}}
 {{- index .root.Values.tls.existing .name -}}

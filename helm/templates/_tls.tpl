@@ -17,6 +17,13 @@
 - {{ include "omma.coordinator" . }}
 {{- end -}}
 
+{{- define "omma.encoderNames" -}}
+- {{ include "omma.encoder" . }}
+{{- end -}}
+
+{{/* The holders of certificates, separated by spaces. */}}
+{{- define "omma.certified" -}}public coordinator shard{{ if .Values.encoders.enabled }} encoder{{ end }}{{- end -}}
+
 {{- define "omma.shardNames" -}}
 - {{ printf "*.%s.%s.svc" (include "omma.peers" .) .Release.Namespace | quote }}
 - {{ include "omma.shard" . }}.{{ .Release.Namespace }}.svc

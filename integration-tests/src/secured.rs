@@ -38,6 +38,7 @@ impl Secured {
         {
             secured.issue(name, kind)?;
         }
+        secured.issue("encoder", Some(PeerKind::Encoder))?;
         Ok(secured)
     }
 

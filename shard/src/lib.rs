@@ -1,7 +1,7 @@
 //! Omma's shard node: stores, replicates and searches images, and turns pictures into embeddings.
 //!
 //! A write passes through [`api`] (receives images), [`features`] (compute the values of their fields), [`group`] (replicates the command),
-//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → jobs → features → node → models → metadata →
+//! [`images`] (applies it) and `omma_index` (makes it searchable). Imports go one way: `api → jobs → features → node → offload → models → metadata →
 //! search → images → group → {log, store}`.
 
 #![deny(unsafe_code)]
@@ -24,6 +24,7 @@ pub mod metadata;
 mod metrics;
 mod models;
 mod node;
+mod offload;
 #[cfg(test)]
 #[path = "../index/src/attributes/random.rs"]
 mod random_attributes;
@@ -36,6 +37,7 @@ use std::time::Duration;
 
 pub use config::{EncoderArgs, ShardArgs, ShardConfig};
 pub use node::NodeError;
+pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::admin::HealthSource;
 use omma_common::shutdown::{self, Shutdown};
 use omma_common::tls::args::{peer_dialer, peer_port};

@@ -6,11 +6,11 @@ use clap::Parser;
 use omma_common::admin::{Admin, Probes};
 use omma_common::shutdown::Shutdown;
 use omma_common::telemetry::TelemetryArgs;
-use omma_shard::ShardArgs;
+use omma_shard::{EncoderNodeArgs, ShardArgs};
 
 /// Runs a shard node of Omma: it stores, replicates and searches images, and turns pictures into embeddings.
 #[derive(Parser)]
-#[command(name = "omma-shard", version)]
+#[command(name = "omma-shard", version, after_help = "`omma-shard encoder` runs a node that only runs models.")]
 struct Args {
     #[command(flatten)]
     shard: ShardArgs,
@@ -21,12 +21,27 @@ struct Args {
     telemetry: TelemetryArgs,
 }
 
+/// Runs an encoder node of Omma: it runs a cluster's models, usually on a GPU, and has no data.
+#[derive(Parser)]
+#[command(name = "omma-shard encoder", bin_name = "omma-shard encoder", version)]
+struct EncoderCommand {
+    #[command(flatten)]
+    node: EncoderNodeArgs,
+    /// Address for metrics and probes over HTTP, or off. Port 0 takes a free port.
+    #[arg(long, env = "OMMA_ADMIN_LISTEN", value_name = "HOST:PORT", default_value = "off")]
+    admin_listen: String,
+    #[command(flatten)]
+    telemetry: TelemetryArgs,
+}
+
 /// `omma-shard-broken` calls this, too.
 pub(crate) fn main() -> std::process::ExitCode {
-    let args = Args::parse();
     let runtime = omma_shard::runtime().map_err(|e| format!("cannot start the runtime: {e}").into());
     let outcome = runtime.and_then(|runtime| {
-        let outcome = runtime.block_on(run(args));
+        let outcome = match std::env::args_os().nth(1).is_some_and(|first| first == "encoder") {
+            true => runtime.block_on(run_encoder(EncoderCommand::parse_from(std::env::args_os().skip(1)))),
+            false => runtime.block_on(run(Args::parse())),
+        };
         // A thread that hangs while it closes a store must not keep the process alive.
         runtime.shutdown_background();
         outcome
@@ -52,4 +67,11 @@ async fn run(args: Args) -> Result<(), Box<dyn std::error::Error>> {
     let config = omma_shard::ShardConfig { probes, ..args.shard.config() };
     omma_shard::run(listener, config, shutdown).await?;
     Ok(())
+}
+
+async fn run_encoder(args: EncoderCommand) -> Result<(), Box<dyn std::error::Error>> {
+    let _telemetry = args.telemetry.init("omma-encoder")?;
+    let (shutdown, probes) = (Shutdown::on_signals(), Probes::default());
+    let _admin = Admin::serve(&args.admin_listen, vec![probes.clone()]).await?;
+    Ok(omma_shard::run_encoder_node(args.node, probes, shutdown).await?)
 }

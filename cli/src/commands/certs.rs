@@ -35,10 +35,13 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     let failed = |e: IssueError| CliError::Failed(e.to_string());
     std::fs::create_dir_all(&args.folder).map_err(CliError::writing(&args.folder))?;
     let authority = authority(&args.folder)?;
-    let kinds = [("shard", Some(PeerKind::Shard)), ("coordinator", Some(PeerKind::Coordinator)), ("public", None)];
+    let peers = [("shard", PeerKind::Shard), ("coordinator", PeerKind::Coordinator), ("encoder", PeerKind::Encoder)];
+    let kinds = peers.map(|(name, kind)| (name, Some(kind))).into_iter().chain([("public", None)]);
     let life = Duration::from_hours(24 * args.days);
     for (name, kind) in kinds {
-        let issued = authority.issue(name, kind, &args.hosts, SystemTime::now(), life).map_err(failed)?;
+        // An encoder node serves nothing, and must not be able to pose as the public port.
+        let hosts = if kind == Some(PeerKind::Encoder) { &[][..] } else { &args.hosts };
+        let issued = authority.issue(name, kind, hosts, SystemTime::now(), life).map_err(failed)?;
         // The key is written first: a server that watches the files sees a new certificate only after its key.
         replace(&args.folder.join(format!("{name}.key")), &issued.key, SECRET)?;
         replace(&args.folder.join(format!("{name}.pem")), &issued.cert, PUBLIC)?;

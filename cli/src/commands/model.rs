@@ -51,7 +51,7 @@ pub(crate) enum ModelCommand {
     },
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct GetArgs {
     /// A name that `omma model list` shows, such as siglip2; or the repository of any SigLIP, SigLIP 2, CLIP or DINOv2,
     /// such as facebook/dinov2-base.
@@ -111,6 +111,11 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     let no_cache = || CliError::Usage("there is no cache folder for the model: set OMMA_CACHE".into());
     let folder = args.to.clone().or_else(|| models::folder(name)).ok_or_else(no_cache)?;
     let hub = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
+    if let Some(side) = models::recommended(name).and_then(|model| model.side).filter(|_| !folder.exists()) {
+        let original = GetArgs { name: repository.to_owned(), to: None, ..args.clone() };
+        let (original, record) = Box::pin(fetch(&original)).await?;
+        return hub::resized(&original, record, side, &folder).await.map(|record| (folder, record));
+    }
     if !folder.exists() {
         let revision = args.revision.as_deref().or(models::recommended(name).map(|model| model.commit));
         let record = hub()?.fetch(revision.unwrap_or("main"), &folder).await?;

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use image::{ImageFormat, Rgb, RgbImage};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_encoder::{Device, Encoder, EncoderConfig, Flow, GpuTest, ModelSource, Precision};
+use omma_encoder::{Device, Encoder, EncoderConfig, Flow, Framing, GpuTest, ModelSource, Precision};
 use serde_json::json;
 
 use super::Context;
@@ -132,7 +132,7 @@ fn picture() -> Result<Bytes, CliError> {
 
 /// With decoding, and with enough pictures at once to keep the device busy.
 async fn pictures_per_second(encoder: &Encoder, picture: Bytes) -> Result<f64, ApiError> {
-    let models = [encoder.default_model().clone()];
+    let models = [encoder.default_model().framed(Framing::Whole)];
     let encode =
         || encoder.encode(picture.clone(), &models, Flow::COMMON, Deadline::after(Duration::from_mins(5)), false);
     // The first picture starts a decoder.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use indicatif::DecimalBytes;
 use omma_client::Omma;
-use omma_client::proto::{GetClusterStatusResponse, GroupStatus, NodeState, NodeStatus};
+use omma_client::proto::{GetClusterStatusResponse, GroupStatus, ModelStatus, NodeState, NodeStatus};
+use omma_common::models::name_in_cluster;
 
 use super::Context;
 use super::collection::show;
@@ -51,7 +52,7 @@ fn human(status: &GetClusterStatusResponse) -> String {
         text_towers(&status.nodes),
         if status.moves_paused { "Moves are paused: `omma cluster resume` resumes them\n" } else { "" },
         nodes(status),
-        models(&status.nodes),
+        models(status),
         groups(status)
     )
 }
@@ -80,7 +81,9 @@ fn text_towers(nodes: &[NodeStatus]) -> String {
 }
 
 fn nodes(status: &GetClusterStatusResponse) -> String {
-    let mut table = Table::new(&["node", "address", "state", ">up", "device", "model", ">encoded", ">thumbnails"]);
+    let mut table =
+        Table::new(&["node", "address", "state", ">up", "device", "model", ">pictures/s", ">encoded", ">thumbnails"]);
+    let default = status.nodes.iter().find_map(default_model).map(|model| &model.name);
     for node in &status.nodes {
         let replicas = status.groups.iter().flat_map(|group| &group.replicas);
         let thumbnails = replicas.filter(|r| r.node_id == node.node_id).map(|r| r.thumbnail_bytes).sum();
@@ -92,28 +95,52 @@ fn nodes(status: &GetClusterStatusResponse) -> String {
             if node.reachable { duration(proto_duration(node.uptime.as_ref())) } else { String::new() },
             encoder.device,
             encoder.model,
+            default_model(node).map(rate).unwrap_or_default(),
             if node.encoder.is_some() { thousands(encoder.images_encoded) } else { String::new() },
             if node.reachable { DecimalBytes(thumbnails).to_string() } else { String::new() },
         ]);
     }
+    for node in &status.encoder_nodes {
+        let own = node.models.iter().find(|model| Some(&model.name) == default).cloned().unwrap_or_default();
+        let encoded = thousands(node.models.iter().fold(0, |sum, model| model.images_encoded.saturating_add(sum)));
+        let (id, state, rate) = (short(node.node_id), "up, only encodes".into(), rate(&own));
+        table.row([id, node.name.clone(), state, String::new(), own.device, own.name, rate, encoded]);
+    }
     table.render()
 }
 
+/// The model that a node was started with.
+fn default_model(node: &NodeStatus) -> Option<&ModelStatus> {
+    let name = name_in_cluster(&node.encoder.as_ref()?.model);
+    node.models.iter().find(|model| model.name == name)
+}
+
+fn rate(model: &ModelStatus) -> String {
+    match model.pictures_per_second {
+        _ if !model.loaded => String::new(),
+        slow @ ..10.0 => format!("{slow:.1}"),
+        fast => thousands(fast.round() as u64),
+    }
+}
+
 /// A row for each model on each node, unless the nodes have only the model that they were started with.
-fn models(nodes: &[NodeStatus]) -> String {
-    let mut all: Vec<_> = nodes.iter().flat_map(|node| node.models.iter().map(move |model| (model, node))).collect();
-    if all.iter().all(|(model, node)| model.loaded && node.models.len() == 1) {
+fn models(status: &GetClusterStatusResponse) -> String {
+    let shard_nodes = status.nodes.iter().map(|node| (&node.address, &node.models));
+    let nodes = Vec::from_iter(shard_nodes.chain(status.encoder_nodes.iter().map(|node| (&node.name, &node.models))));
+    if nodes.iter().all(|(_, models)| models.len() <= 1 && models.iter().all(|model| model.loaded)) {
         return String::new();
     }
+    let mut all = Vec::from_iter(nodes.iter().flat_map(|(node, models)| models.iter().map(move |model| (model, node))));
     all.sort_by_key(|(model, _)| &model.name);
-    let mut table = Table::new(&["model", "node", ">encoded", "state"]);
+    let mut table = Table::new(&["model", "node", "device", ">pictures/s", ">encoded", "state"]);
     for (model, node) in all {
         let state = match model.problem.as_str() {
             _ if model.loaded => "loaded".to_owned(),
             "" => "NOT LOADED".to_owned(),
             problem => format!("NOT LOADED: {problem}"),
         };
-        table.row([model.name.clone(), node.address.clone(), thousands(model.images_encoded), state]);
+        let cells = [&model.name, *node, &model.device, &rate(model), &thousands(model.images_encoded), &state];
+        table.row(cells.map(String::clone));
     }
     table.render() + "\n"
 }
@@ -186,7 +213,7 @@ fn short(node_id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use omma_client::proto::{Agreement, EncoderStatus, ModelStatus, ReplicaRole, ReplicaStatus, VectorSpace};
+    use omma_client::proto::{Agreement, EncoderStatus, ReplicaRole, ReplicaStatus, VectorSpace};
 
     use super::*;
 

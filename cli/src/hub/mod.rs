@@ -8,6 +8,7 @@ mod download;
 mod listing;
 mod record;
 mod request;
+mod resized;
 mod selection;
 
 use std::fs::{File, TryLockError};
@@ -21,6 +22,7 @@ use crate::text::thousands;
 use cache::CachedRepository;
 use listing::HubFile;
 pub(crate) use record::Record;
+pub(crate) use resized::resized;
 
 /// The hub that is asked unless the user names a mirror.
 pub(crate) const DEFAULT_URL: &str = "https://huggingface.co";

@@ -63,6 +63,7 @@ impl ClusterService for Shared {
             ..Default::default()
         };
         Ok(Response::new(GetClusterStatusResponse {
+            encoder_nodes: Vec::new(),
             cluster_id: "fake".into(),
             epoch: 3,
             nodes: [11, 12, 13].map(node).to_vec(),

@@ -33,7 +33,7 @@ impl PublicTlsArgs {
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct PeerTlsArgs {
     /// Certificate of this process for connections among coordinators and shard nodes, with its chain, as PEM. It names the
-    /// host and, as a URI, the kind of process: omma://shard or omma://coordinator. Reloaded when it changes.
+    /// host and, as a URI, the kind of process: omma://shard, omma://coordinator or omma://encoder. Reloaded when it changes.
     #[arg(long, env = "OMMA_PEER_TLS_CERT", value_name = "FILE", requires_all = ["peer_tls_key", "peer_tls_ca"])]
     pub peer_tls_cert: Option<PathBuf>,
     /// Private key of that certificate, as PEM.

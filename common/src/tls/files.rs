@@ -92,8 +92,8 @@ impl PeerTls {
         let (certificates, key) = certificate_and_key(&self.cert, &self.key)?;
         if certificates.first().and_then(PeerKind::of).is_none() {
             return Err(SecurityError(format!(
-                "the certificate in {} does not say what its holder is: give it the URI omma://shard or \
-                 omma://coordinator as a subject alternative name, one of the two",
+                "the certificate in {} does not say what its holder is: give it the URI omma://shard, \
+                 omma://coordinator or omma://encoder as a subject alternative name, one of the three",
                 self.cert.display()
             )));
         }

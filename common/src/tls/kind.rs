@@ -9,6 +9,8 @@ pub enum PeerKind {
     Shard,
     /// A coordinator. It may read and write data, but not join a group.
     Coordinator,
+    /// An encoder node. It may fetch models and run them on the pixels that it is sent.
+    Encoder,
 }
 
 impl PeerKind {
@@ -17,17 +19,15 @@ impl PeerKind {
         match self {
             PeerKind::Shard => "omma://shard",
             PeerKind::Coordinator => "omma://coordinator",
+            PeerKind::Encoder => "omma://encoder",
         }
     }
 
     /// The kind that a certificate names; `None` if it names none or several. Does not verify the certificate.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
-        let names = |kind: Self| parsed.valid_uri_names().any(|uri| uri == kind.uri());
-        match (names(Self::Shard), names(Self::Coordinator)) {
-            (true, false) => Some(Self::Shard),
-            (false, true) => Some(Self::Coordinator),
-            _ => None,
-        }
+        let is_named = |kind: &Self| parsed.valid_uri_names().any(|uri| uri == kind.uri());
+        let mut named = [Self::Shard, Self::Coordinator, Self::Encoder].into_iter().filter(is_named);
+        named.next().filter(|_| named.next().is_none())
     }
 }

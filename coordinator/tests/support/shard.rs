@@ -319,6 +319,7 @@ impl ShardService for FakeNode {
         });
         let encoder = pb::EncoderStatus { vector_space: state.metadata.encoder_space.clone(), ..Default::default() };
         Ok(Response::new(node::GetNodeStatusResponse {
+            encoder_nodes: Vec::new(),
             node: Some(pb::NodeStatus { node_id: self.id, encoder: Some(encoder), ..Default::default() }),
             replicas: replicas.collect(),
             collections: collections.collect(),

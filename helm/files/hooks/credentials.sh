@@ -71,7 +71,7 @@ authority() {
     jq -j '.data["ca.key"] | @base64d' answer > ca.key
 }
 
-# PART URI NAMES…: creates the certificate for PART (public, coordinator or shard). The URI names the kind of a peer.
+# PART URI NAMES…: creates the certificate for PART (public, coordinator, shard or encoder). The URI names the kind of a peer.
 certificate() {
     part=$1 uri=$2
     shift 2
@@ -103,6 +103,7 @@ if [ "$MAKE_TLS" = true ]; then
     certificate coordinator URI:omma://coordinator $COORDINATOR_NAMES
     # shellcheck disable=SC2086
     certificate shard URI:omma://shard $SHARD_NAMES
+    certificate encoder URI:omma://encoder
     set +f
 fi
 

@@ -32,7 +32,7 @@ rules:
     resources: [secrets]
     verbs: [get]
     resourceNames:
-      {{- range list "tls-ca" "tls-public" "tls-coordinator" "tls-shard" "api-keys" }}
+      {{- range list "tls-ca" "tls-public" "tls-coordinator" "tls-shard" "tls-encoder" "api-keys" }}
       - {{ $full }}-{{ . }}
       {{- end }}
 ---

@@ -34,7 +34,7 @@ metadata:
     {{- $labels | nindent 4 }}
 spec:
   ca: {secretName: {{ $name }}-tls-ca}
-{{- range $part := list "public" "coordinator" "shard" }}
+{{- range $part := include "omma.certified" . | splitList " " }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

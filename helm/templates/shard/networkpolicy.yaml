@@ -12,10 +12,10 @@ spec:
       {{- include "omma.selector" $id | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
-    # Only shard nodes and coordinators may use the port for Raft and internal calls.
+    # Only shard nodes, coordinators and encoders may use the port for Raft and internal calls.
     - ports: [{protocol: TCP, port: 7701}]
       from:
-        {{- range $component := list "shard" "coordinator" }}
+        {{- range $component := concat (list "shard" "coordinator") (ternary (list "encoder") list .Values.encoders.enabled) }}
         - podSelector:
             matchLabels:
               {{- include "omma.selector" (dict "root" $ "component" $component) | nindent 14 }}

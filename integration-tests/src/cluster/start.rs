@@ -124,6 +124,22 @@ impl Cluster {
         self.shards.push(shard);
         Ok(node)
     }
+
+    /// Starts encoder node `i`. `gpu` is what its `OMMA_SIMULATED_GPU` says; empty for none. It ends when it is dropped.
+    ///
+    /// # Errors
+    /// If the node cannot be started.
+    pub fn start_encoder(&self, i: usize, gpu: &str) -> Result<Process> {
+        let (ClusterPaths { run, logs, runtime, peers, .. }, name) = (&self.paths, Party::Encoder(i).to_string());
+        let (data, runtime) = (run.join(&name).display().to_string(), runtime.display().to_string());
+        let own = flags(&[("--peers", peers), ("--name", &name), ("--data", &data), ("--onnxruntime", &runtime)]);
+        let tls = self.secured.iter().flat_map(|secured| secured.peer_flags("encoder"));
+        let (arguments, log) =
+            (std::iter::once("encoder".into()).chain(own).chain(tls), logs.join(format!("{name}.log")));
+        let process = Process::new(name, binary("omma-shard")?, arguments.collect(), log, run);
+        let process = process.environment(&[("OMMA_SIMULATED_GPU".to_owned(), gpu.to_owned())]);
+        process.start().map(|()| process)
+    }
 }
 
 /// Prepares shard node `i` without starting it.
@@ -152,13 +168,14 @@ fn shard(
         ("--groups", &options.groups.to_string()),
         ("--replication", &options.replication.to_string()),
         ("--onnxruntime", &paths.runtime.display().to_string()),
-        ("--device", "cpu"),
     ]);
     arguments.extend(options.shard_flags.iter().chain(&paths.tls).cloned());
+    // Not a flag, so that a test can override it.
+    let environment = [&[("OMMA_DEVICE".to_owned(), "cpu".to_owned())], &options.environment[..]].concat();
     let name = Party::Shard(i).to_string();
     let log = paths.logs.join(format!("{name}.log"));
     let process = Process::new(name, binary(&options.shard_binary)?, arguments, log, &paths.run);
-    Ok(Shard { process: process.environment(&options.environment), address: address.to_owned(), admin, data })
+    Ok(Shard { process: process.environment(&environment), address: address.to_owned(), admin, data })
 }
 
 fn addresses(n: usize) -> Result<Vec<String>> {

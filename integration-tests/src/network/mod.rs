@@ -27,6 +27,8 @@ pub enum Party {
     Shard(usize),
     /// A coordinator.
     Coordinator(usize),
+    /// An encoder node.
+    Encoder(usize),
     /// The test itself.
     Test,
 }
@@ -36,6 +38,7 @@ impl fmt::Display for Party {
         match self {
             Self::Shard(i) => write!(f, "shard-{i}"),
             Self::Coordinator(i) => write!(f, "coordinator-{i}"),
+            Self::Encoder(i) => write!(f, "encoder-{i}"),
             Self::Test => f.write_str("test"),
         }
     }
@@ -49,6 +52,7 @@ impl Party {
         match kind {
             "shard" => Some(Self::Shard(number)),
             "coordinator" => Some(Self::Coordinator(number)),
+            "encoder" => Some(Self::Encoder(number)),
             _ => None,
         }
     }

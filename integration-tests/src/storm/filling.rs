@@ -1,5 +1,5 @@
 //! A storm while jobs run. Regions and one model follow the writes in the background, another is added and dropped again and again, a job
-//! deletes by filter, and slots move. Meanwhile clients replace and delete pictures.
+//! deletes by filter, and slots move. Meanwhile clients replace and delete pictures, and an encoder node comes and goes.
 //!
 //! In the end, every image must have the vectors of its current picture. A second collection, which has had all models from the
 //! start, says what these are.
@@ -17,7 +17,7 @@ use omma_proto::v1::*;
 use rand::RngExt;
 
 use super::schedule::draw;
-use super::{StormOptions, inject, values};
+use super::{StormOptions, encoder_faults, inject, values};
 use crate::client::{Client, picture_image, request_id, retrying};
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::vectors::{SEED_VARIABLE, generator};
@@ -47,8 +47,14 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny(MODELS[0]).to_string_lossy()])).await?;
     let checked = async {
         let world = World::prepare(&cluster, storm).await?;
+        let encoder = cluster.start_encoder(0, "0")?;
+        let pause = async || {
+            tokio::time::sleep(Duration::from_millis(2500)).await;
+            Ok(())
+        };
+        let of_encoder = encoder_faults::run(&cluster, &encoder, storm.seed, storm.lasts.as_secs() as usize / 4, pause);
         let faults = async {
-            inject::run_faults(&cluster, &events).await?;
+            tokio::try_join!(inject::run_faults(&cluster, &events), of_encoder)?;
             world.has_ended.store(true, Ordering::Relaxed);
             inject::end_all(&cluster)
         };

@@ -6,6 +6,7 @@
 pub mod after_storm;
 mod attempts;
 mod client;
+pub mod encoder_faults;
 pub mod events;
 pub mod filling;
 pub mod inject;

@@ -19,6 +19,7 @@ mod damage;
 mod deadlines;
 mod disk_faults;
 mod duplicates;
+mod encoder_nodes;
 mod every_metric;
 mod faults;
 mod files;

@@ -4,6 +4,7 @@ mod alerts;
 mod broken;
 mod disk_space;
 mod elections;
+mod gpu_feed;
 mod index_rate;
 mod job_share;
 mod leader_kills;

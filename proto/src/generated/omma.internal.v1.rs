@@ -573,7 +573,8 @@ pub struct JobPart {
     /// Tells reports apart, so that a repeated one is not counted twice.
     #[prost(message, optional, tag = "10")]
     pub report_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// The document at which a job ends that does not follow further writes; 0: not chosen yet.
+    /// The document at which a job ends that does not follow further writes; 0: not chosen yet. A backfill first goes from the
+    /// newest document to the oldest one, and this is where it is; 1: it has arrived, and the cursor follows.
     #[prost(uint64, tag = "11")]
     pub last_doc: u64,
     /// The job has tried again those documents up to this id that earlier jobs have skipped.
@@ -4061,6 +4062,571 @@ pub mod metadata_service_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetBriefingRequest {}
+impl ::prost::Name for GetBriefingRequest {
+    const NAME: &'static str = "GetBriefingRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetBriefingRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetBriefingRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetBriefingResponse {
+    /// Only their ids and addresses.
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<Node>,
+    /// The one that the shard nodes were started with has its files, too.
+    #[prost(message, repeated, tag = "2")]
+    pub models: ::prost::alloc::vec::Vec<super::super::v1::Model>,
+}
+impl ::prost::Name for GetBriefingResponse {
+    const NAME: &'static str = "GetBriefingResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.GetBriefingResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.GetBriefingResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HelpRequest {
+    #[prost(oneof = "help_request::Message", tags = "1, 2")]
+    pub message: ::core::option::Option<help_request::Message>,
+}
+/// Nested message and enum types in `HelpRequest`.
+pub mod help_request {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Message {
+        #[prost(message, tag = "1")]
+        Report(super::HelperReport),
+        #[prost(message, tag = "2")]
+        Answer(super::HelperAnswer),
+    }
+}
+impl ::prost::Name for HelpRequest {
+    const NAME: &'static str = "HelpRequest";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.HelpRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.HelpRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HelperReport {
+    /// Of a shard node, only the id.
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<super::super::v1::EncoderNodeStatus>,
+    /// The models that it offers to run.
+    #[prost(message, repeated, tag = "2")]
+    pub models: ::prost::alloc::vec::Vec<HelperModel>,
+}
+impl ::prost::Name for HelperReport {
+    const NAME: &'static str = "HelperReport";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.HelperReport".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.HelperReport".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HelperModel {
+    #[prost(string, tag = "1")]
+    pub vector_space_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub of_requests: ::core::option::Option<HelperLoad>,
+    #[prost(message, optional, tag = "3")]
+    pub of_jobs: ::core::option::Option<HelperLoad>,
+}
+impl ::prost::Name for HelperModel {
+    const NAME: &'static str = "HelperModel";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.HelperModel".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.HelperModel".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HelperLoad {
+    /// From the start of a picture's run to its end.
+    #[prost(uint32, tag = "1")]
+    pub latency_micros: u32,
+    /// Between two pictures, while there are enough of them.
+    #[prost(uint32, tag = "2")]
+    pub interval_micros: u32,
+    /// Pictures that must end before a further one can begin.
+    #[prost(uint32, tag = "3")]
+    pub ahead: u32,
+}
+impl ::prost::Name for HelperLoad {
+    const NAME: &'static str = "HelperLoad";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.HelperLoad".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.HelperLoad".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HelperAnswer {
+    #[prost(uint64, tag = "1")]
+    pub task_id: u64,
+    /// Packed little-endian f32. Empty if the helper could not compute it.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub embedding: ::prost::bytes::Bytes,
+    /// How long the helper has had the picture.
+    #[prost(uint32, tag = "3")]
+    pub held_micros: u32,
+    /// See HelperLoad.ahead.
+    #[prost(uint32, tag = "4")]
+    pub ahead: u32,
+}
+impl ::prost::Name for HelperAnswer {
+    const NAME: &'static str = "HelperAnswer";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.HelperAnswer".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.HelperAnswer".into()
+    }
+}
+/// One picture to embed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HelpResponse {
+    #[prost(uint64, tag = "1")]
+    pub task_id: u64,
+    #[prost(string, tag = "2")]
+    pub vector_space_id: ::prost::alloc::string::String,
+    /// RGB, row by row, in the size that the model takes.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub pixels: ::prost::bytes::Bytes,
+    /// See EncodePictureRequest.
+    #[prost(fixed64, tag = "4")]
+    pub client: u64,
+    #[prost(bool, tag = "5")]
+    pub background: bool,
+    /// It is a query.
+    #[prost(bool, tag = "6")]
+    pub urgent: bool,
+    #[prost(uint32, tag = "7")]
+    pub timeout_millis: u32,
+    /// The helper counts the picture.
+    #[prost(bool, tag = "8")]
+    pub is_last_view: bool,
+}
+impl ::prost::Name for HelpResponse {
+    const NAME: &'static str = "HelpResponse";
+    const PACKAGE: &'static str = "omma.internal.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.internal.v1.HelpResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.internal.v1.HelpResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod offload_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Lets a node run models on the decoded pictures of a shard node. The helper calls, so it needs no port of its own. With
+    /// ShardService.ReadModelFile, this is all that an encoder node may call.
+    #[derive(Debug, Clone)]
+    pub struct OffloadServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl OffloadServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> OffloadServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> OffloadServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            OffloadServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns what an encoder node must know of the cluster.
+        pub async fn get_briefing(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetBriefingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetBriefingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.OffloadService/GetBriefing",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.OffloadService", "GetBriefing"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// The caller reports each second, gets pictures, and answers them in any order. FAILED_PRECONDITION if it fails a test.
+        pub async fn help(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::HelpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::HelpResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::CheckedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/omma.internal.v1.OffloadService/Help",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("omma.internal.v1.OffloadService", "Help"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod offload_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with OffloadServiceServer.
+    #[async_trait]
+    pub trait OffloadService: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns what an encoder node must know of the cluster.
+        async fn get_briefing(
+            &self,
+            request: tonic::Request<super::GetBriefingRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetBriefingResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the Help method.
+        type HelpStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::HelpResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// The caller reports each second, gets pictures, and answers them in any order. FAILED_PRECONDITION if it fails a test.
+        async fn help(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::HelpRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::HelpStream>, tonic::Status>;
+    }
+    /// Lets a node run models on the decoded pictures of a shard node. The helper calls, so it needs no port of its own. With
+    /// ShardService.ReadModelFile, this is all that an encoder node may call.
+    #[derive(Debug)]
+    pub struct OffloadServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> OffloadServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for OffloadServiceServer<T>
+    where
+        T: OffloadService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/omma.internal.v1.OffloadService/GetBriefing" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetBriefingSvc<T: OffloadService>(pub Arc<T>);
+                    impl<
+                        T: OffloadService,
+                    > tonic::server::UnaryService<super::GetBriefingRequest>
+                    for GetBriefingSvc<T> {
+                        type Response = super::GetBriefingResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetBriefingRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OffloadService>::get_briefing(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetBriefingSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/omma.internal.v1.OffloadService/Help" => {
+                    #[allow(non_camel_case_types)]
+                    struct HelpSvc<T: OffloadService>(pub Arc<T>);
+                    impl<
+                        T: OffloadService,
+                    > tonic::server::StreamingService<super::HelpRequest>
+                    for HelpSvc<T> {
+                        type Response = super::HelpResponse;
+                        type ResponseStream = T::HelpStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::HelpRequest>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as OffloadService>::help(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HelpSvc(inner);
+                        let codec = crate::codec::CheckedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for OffloadServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "omma.internal.v1.OffloadService";
+    impl<T> tonic::server::NamedService for OffloadServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaftVote {
     #[prost(uint64, tag = "1")]
     pub term: u64,
@@ -7474,6 +8040,9 @@ pub struct GetNodeStatusResponse {
     pub replicas: ::prost::alloc::vec::Vec<ReplicaState>,
     #[prost(message, repeated, tag = "3")]
     pub collections: ::prost::alloc::vec::Vec<CollectionCount>,
+    /// Those that are connected to this node.
+    #[prost(message, repeated, tag = "4")]
+    pub encoder_nodes: ::prost::alloc::vec::Vec<super::super::v1::EncoderNodeStatus>,
 }
 impl ::prost::Name for GetNodeStatusResponse {
     const NAME: &'static str = "GetNodeStatusResponse";

@@ -2179,6 +2179,9 @@ pub struct GetClusterStatusResponse {
     /// Requested number of shard groups.
     #[prost(uint32, tag = "8")]
     pub wanted_group_count: u32,
+    /// Those that are connected to a shard node that answered.
+    #[prost(message, repeated, tag = "9")]
+    pub encoder_nodes: ::prost::alloc::vec::Vec<EncoderNodeStatus>,
 }
 impl ::prost::Name for GetClusterStatusResponse {
     const NAME: &'static str = "GetClusterStatusResponse";
@@ -2188,6 +2191,34 @@ impl ::prost::Name for GetClusterStatusResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/omma.v1.GetClusterStatusResponse".into()
+    }
+}
+/// A node that only runs models. It has no data and no vote.
+#[derive(schemars::JsonSchema)]
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EncoderNodeStatus {
+    /// It gets a new one with each start.
+    #[prost(uint64, tag = "1")]
+    #[serde(with = "crate::json::Decimal")]
+    pub node_id: u64,
+    /// As its operator has named it.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub version: ::prost::alloc::string::String,
+    /// The cluster's models on this node, ordered by name.
+    #[prost(message, repeated, tag = "4")]
+    pub models: ::prost::alloc::vec::Vec<ModelStatus>,
+}
+impl ::prost::Name for EncoderNodeStatus {
+    const NAME: &'static str = "EncoderNodeStatus";
+    const PACKAGE: &'static str = "omma.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "omma.v1.EncoderNodeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/omma.v1.EncoderNodeStatus".into()
     }
 }
 /// A shard node.
@@ -2236,7 +2267,7 @@ impl ::prost::Name for NodeStatus {
 /// A model on one node.
 #[derive(schemars::JsonSchema)]
 #[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ModelStatus {
     /// See Model.name.
     #[prost(string, tag = "1")]
@@ -2250,6 +2281,12 @@ pub struct ModelStatus {
     /// Pictures that this node has run through it since it was loaded, for requests and for jobs.
     #[prost(uint64, tag = "4")]
     pub images_encoded: u64,
+    /// What runs it: "cpu", or a GPU such as "cuda:0". Empty unless it is loaded.
+    #[prost(string, tag = "5")]
+    pub device: ::prost::alloc::string::String,
+    /// The highest rate that it has kept up on this node, without decoding.
+    #[prost(double, tag = "6")]
+    pub pictures_per_second: f64,
 }
 impl ::prost::Name for ModelStatus {
     const NAME: &'static str = "ModelStatus";

@@ -31,7 +31,9 @@ pub fn picture(bytes: &[u8]) {
         let seen = model.preprocessing.pixels(&picture, *view, &mut Resizer::new()).unwrap_or_else(|problem| {
             panic!("{} x {} pixels: {problem}", pixels.width(), pixels.height());
         });
-        assert!(model.preprocessing.normalise(&seen).iter().all(|x| x.is_finite()));
+        let mut numbers = Vec::new();
+        model.preprocessing.normalise(&seen, &mut numbers);
+        assert!(numbers.iter().all(|x| x.is_finite()));
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! `omma_decode` (bytes to pixels) → `picture` (pixels to a model's input), both in a sandbox → `inference` (ONNX Runtime), run by the threads
 //! of `pipeline`. `text` embeds texts. `model` reads a model's files, `transformer` builds graphs from those of publishers,
-//! and `loaded` holds a model's sessions. `comparer` verifies matches by thumbnails, in a sandbox too.
+//! and `loaded` holds a model's sessions. `offload` lets nodes run models for each other. `comparer` verifies matches by thumbnails, in a sandbox too.
 //!
 //! The model and its preprocessing determine the embeddings; [`EncoderInfo::space_id`] identifies their vector space.
 
@@ -35,6 +35,7 @@ mod inference;
 mod loaded;
 mod metrics;
 mod model;
+mod offload;
 mod os;
 mod picture;
 mod pipeline;
@@ -51,11 +52,16 @@ pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
 pub use model::integrity::{MODEL_RECORD, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
+pub use offload::KnownAnswer;
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;
 pub use picture::framing::Framing;
 pub use pipeline::budget::max_picture_memory;
+pub use pipeline::choice::Load;
 pub use pipeline::fair_queue::Flow;
+pub use pipeline::helpers::Helper;
+pub use pipeline::loan::{Inference, Loan};
+pub use pipeline::pace::Speed;
 pub use pipeline::{Encoded, EncoderCounters};
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding};
 pub use transformer::{Precision, check_architecture};
@@ -135,7 +141,7 @@ impl Encoder {
         Decoder::check()?;
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
-        if config.device == Device::Auto && !runtime.has_cuda() {
+        if config.device == Device::Auto && !loaded::may_have_gpu(&runtime) {
             config.device = Device::Cpu;
         }
         if config.decode_threads == 0 {

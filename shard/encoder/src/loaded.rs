@@ -1,16 +1,18 @@
 //! A model in memory: its sessions for requests, those for jobs, and what embeds its texts.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
 use crate::error::{Problem, no_encoder, no_thread, unusable_model};
+use crate::inference::gpu::simulated::Simulation;
 use crate::inference::gpu::{self, Candidate, GpuTest, Guard, SharedGpu};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{Execution, LazySession, PictureSession};
 use crate::model::{Model, OnnxGraph};
 use crate::pipeline::model_queue::{ModelSetup, Workers};
+use crate::pipeline::pace::Speed;
 use crate::pipeline::{Infer, Pipeline};
 use crate::text::{self, TextEncoder};
 use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, Precision, TextEmbedding, cores, os};
@@ -60,6 +62,8 @@ pub(crate) struct Loaded {
     pub for_jobs: Workers,
     pub texts: TextEncoder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
+    /// This node's embedding of the picture with which helpers are tested.
+    pub known_answer: OnceLock<Vec<f32>>,
 }
 
 impl LoadedModel {
@@ -93,7 +97,7 @@ impl LoadedModel {
         // Texts stay on the CPU: they come one at a time, in any length, and are cached.
         let precision = config.precision.filter(|own| *own != Precision::Float16 || config.device == Device::Cpu);
         let how = Execution { device: Device::Cpu, threads, precision };
-        let (first, dimension, texts) = open_towers(runtime, &model, how)?;
+        let (mut first, dimension, texts) = open_towers(runtime, &model, how)?;
         let batch_or = |usual| match config.max_batch {
             _ if first.input.one_at_a_time => 1,
             0 => usual,
@@ -101,7 +105,7 @@ impl LoadedModel {
         };
         let (gpu_batch, cpu_batch) = (batch_or(CUDA_BATCH), batch_or(1));
         let device = if config.device == Device::Auto { Device::Cuda(0) } else { config.device };
-        let gpu =
+        let mut gpu =
             open_gpu(runtime, &model, Execution { device, precision: config.precision, ..how }, first.shape, gpu_batch);
         let info = EncoderInfo {
             space_id: model.space_id(&first.readout.canonical(), dimension),
@@ -116,7 +120,13 @@ impl LoadedModel {
         report(&info, config.device, device)?;
         let (preprocessing, shared_cores) = (model.preprocessing.clone(), gpu.is_err());
         let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
-        let setup = ModelSetup { preprocessing, dimension: dimension as usize, max_batch, shared_cores, threads };
+        let speed = match &mut gpu {
+            Ok((session, test)) => Speed::of(session.as_mut(), preprocessing.bytes(), test.batch, 1).ok(),
+            Err(_) => None,
+        };
+        let speed = speed.map_or_else(|| Speed::of(&mut first, preprocessing.bytes(), 1, workers), Ok);
+        let (speed, dimension) = (speed.map_err(|problem| unusable_model(&model.name, problem))?, dimension as usize);
+        let setup = ModelSetup { preprocessing, dimension, max_batch, shared_cores, threads, speed };
         let model = Arc::new(model);
         let lazy = |how| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
         let (gpu, sessions) = match gpu {
@@ -137,7 +147,10 @@ impl LoadedModel {
         let [of_requests, of_jobs] = sessions;
         let for_requests = Workers::start(requests, setup.clone(), of_requests)?;
         let for_jobs = Workers::start(jobs, setup, of_jobs)?;
-        Ok(Self(Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu }), Framing::Published))
+        Ok(Self(
+            Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu, known_answer: OnceLock::new() }),
+            Framing::Published,
+        ))
     }
 
     /// The device that encodes its pictures now. That is the CPU again while a GPU fails.
@@ -216,6 +229,10 @@ fn open_towers(
     })
 }
 
+pub(crate) fn may_have_gpu(runtime: &Runtime) -> bool {
+    runtime.has_cuda() || Simulation::of_this_process().is_some()
+}
+
 /// A tested session on the device of `how`, or why there is none.
 fn open_gpu(
     runtime: &Runtime,
@@ -227,11 +244,15 @@ fn open_gpu(
     if how.device == Device::Cpu {
         return Err(if runtime.has_cuda() { "--device is cpu" } else { NO_CUDA }.into());
     }
-    if !runtime.has_cuda() {
+    if !may_have_gpu(runtime) {
         return Err(NO_CUDA.into());
     }
     let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
-        Ok(Box::new(PictureSession::open(runtime, model, Execution { device, precision, ..how })?))
+        let open = |device, precision| PictureSession::open(runtime, model, Execution { device, precision, ..how });
+        match Simulation::of_this_process().filter(|_| device != Device::Cpu) {
+            Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?)),
+            None => Ok(Box::new(open(device, precision)?)),
+        }
     };
     let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), how.precision)?;
     Candidate { open: &open, precisions, shape, max_batch }.open_on(how.device)

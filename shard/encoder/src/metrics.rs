@@ -10,6 +10,13 @@ omma_common::metrics! {
     );
     /// Pictures that were encoded.
     PICTURES_OK: Counter = PICTURES.with(&["ok"]);
+    /// Views that other nodes were asked to run.
+    LENT: Counters = Counters::of(
+        "omma_encoder_offloaded_total",
+        "Decoded pictures that went to another node's model: done, taken_back (refused, or time was short), failed (no answer).",
+        "outcome",
+        &["done", "taken_back", "failed"],
+    );
     /// Time for decoding and preprocessing.
     DECODE_SECONDS: Histogram =
         Histogram::new("omma_encoder_decode_seconds", "Decoding and preprocessing of a picture.", SECONDS);

@@ -1,5 +1,6 @@
 //! The encoding pipeline: one pool of threads decodes pictures, and each model has threads that run it on batches across
-//! requests. A picture goes through its models one after the other, once for each of its views.
+//! requests. A picture goes through its models one after the other, once for each of its views. Each view goes to a
+//! helper on another node if that would finish it first: see `choice`.
 //!
 //! Each picture holds a place until it is answered, and room for its bytes until it is decoded. It is refused if its tenant has
 //! its share of either, and a query also if it cannot meet its deadline. Only a few decoded pictures wait for each model; the
@@ -10,10 +11,14 @@
 //! otherwise one tenant could occupy twice as many threads as there are cores.
 
 pub(crate) mod budget;
+pub(crate) mod choice;
 pub(crate) mod fair_queue;
+pub(crate) mod helpers;
 pub(crate) mod job_share;
 pub(crate) mod latest_start;
+pub(crate) mod loan;
 pub(crate) mod model_queue;
+pub(crate) mod pace;
 mod picture;
 pub(crate) mod places;
 mod virtual_time;
@@ -35,13 +40,16 @@ use omma_common::telemetry::TracePoint;
 use tokio::sync::oneshot;
 
 use self::latest_start::LatestStart;
+use self::loan::Inference;
 pub(crate) use self::picture::Order;
-use self::picture::{Ticket, Undecoded};
+use self::picture::{Decoded, Ticket, Undecoded};
 use self::places::Places;
 use self::work::{Shared, spawn};
 use super::EncoderConfig;
 use super::error::{Problem, late};
 use super::metrics::{PICTURES, PICTURES_OK};
+use super::picture::decoder::{Input, Options};
+use super::picture::framing::View;
 
 /// Runs the model on batches. Tests replace the real session by their own.
 pub(super) trait Infer: Send {
@@ -50,6 +58,11 @@ pub(super) trait Infer: Send {
 
     /// No picture has come for some time.
     fn rest(&mut self) {}
+
+    /// Whether the CPU stands in for a GPU.
+    fn is_fallback(&self) -> bool {
+        false
+    }
 }
 
 /// Whose pictures a pipeline encodes.
@@ -200,11 +213,42 @@ impl Pipeline {
         let latest_start = flow.urgent.then(|| LatestStart::admit(deadline, wait(), work())).transpose()?;
         let (_place, _bytes) = (self.pictures.take(flow, 1)?, self.waiting_bytes.take(flow, picture.len())?);
         let (answer, answered) = oneshot::channel();
+        let (_announced, queued_at) = (models.iter().map(|model| model.announce(flow)).collect(), Instant::now());
         let ticket = Ticket { lane, models, answer, deadline, order, trace: TracePoint::here(), _place };
-        queue.push(lane, deadline, Undecoded { picture, ticket, queued_at: Instant::now(), latest_start, _bytes });
-        let answered = tokio::time::timeout_at(deadline.instant(), answered).await.map_err(|_| late())?;
-        answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
+        queue.push(lane, deadline, Undecoded { picture, ticket, queued_at, latest_start, _bytes, _announced });
+        wait_for(answered, deadline).await
     }
+
+    /// Runs `model` on this node, on one view that is decoded already.
+    pub(super) async fn infer(&self, inference: Inference, model: &Arc<ModelQueue>) -> Result<Vec<f32>, ApiError> {
+        let Inference { pixels, flow, is_last_view, deadline, .. } = inference;
+        if pixels.len() != model.setup.preprocessing.bytes() {
+            return Err(ApiError::field("pixels", "do not have the size that the model takes"));
+        }
+        let (lane, _place) = (Lane { flow, models: model.lane }, self.pictures.take(flow, 1)?);
+        let ((answer, answered), order) =
+            (oneshot::channel(), Order { framings: Vec::new(), options: Options::default() });
+        let models = vec![Arc::clone(model)];
+        model.dispatch(Decoded {
+            inputs: [Input { model: 0, view: View::Published, pixels }].into(),
+            spent: Duration::ZERO,
+            encoded: Encoded { embeddings: vec![Embeddings::default()], ..Encoded::default() },
+            ticket: Ticket { lane, models, answer, deadline, order, trace: TracePoint::here(), _place },
+            queued_at: Instant::now(),
+            _turn: None,
+            stays_here: true,
+            is_counted: is_last_view,
+        });
+        Ok(wait_for(answered, deadline).await?.embeddings.pop().unwrap_or_default().whole)
+    }
+}
+
+async fn wait_for(
+    answer: oneshot::Receiver<Result<Encoded, ApiError>>,
+    deadline: Deadline,
+) -> Result<Encoded, ApiError> {
+    let answered = tokio::time::timeout_at(deadline.instant(), answer).await.map_err(|_| late())?;
+    answered.unwrap_or_else(|_| Err(ApiError::new(Reason::ShuttingDown, "the encoder has stopped")))
 }
 
 impl Drop for Pipeline {

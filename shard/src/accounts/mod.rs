@@ -40,6 +40,10 @@ impl Accounts {
         self.metadata.current().collections.iter().find(|entry| has_uid(entry, uid)).map(read)
     }
 
+    pub(crate) fn feature_level(&self) -> u32 {
+        self.metadata.current().feature_level
+    }
+
     /// The client as which work on a collection waits in queues.
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::of(entry))).unwrap_or(uid)

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use omma_common::error::{ApiError, Reason};
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
-use omma_common::tls::PeerKind::{self, Coordinator, Shard};
+use omma_common::tls::PeerKind::{self, Coordinator, Encoder, Shard};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
@@ -16,6 +16,8 @@ static REFUSALS: LogLimit = LogLimit::new();
 
 const NODES: &[PeerKind] = &[Shard];
 const ALL: &[PeerKind] = &[Shard, Coordinator];
+/// Encoder nodes are not among [`ALL`]: they run on machines that must not reach the data.
+const HELPERS: &[PeerKind] = &[Shard, Encoder];
 
 /// A service, the kinds of certificates, and the methods that they may call.
 const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
@@ -33,7 +35,8 @@ const TABLE: &[(&str, &[PeerKind], &[&str])] = &[
     ("omma.internal.v1.ShardService", ALL, &["ProjectEmbedding", "ReadProjection"]),
     ("omma.internal.v1.ShardService", ALL, &["GetStandIns", "ChangeDuplicates"]),
     ("omma.internal.v1.ShardService", ALL, &["Announce", "ListGroupEvents", "PollEvents"]),
-    ("omma.internal.v1.ShardService", NODES, &["ReadModelFile"]),
+    ("omma.internal.v1.ShardService", HELPERS, &["ReadModelFile"]),
+    ("omma.internal.v1.OffloadService", HELPERS, &["GetBriefing", "Help"]),
     ("grpc.health.v1.Health", ALL, &["Check", "Watch"]),
     ("grpc.reflection.v1.ServerReflection", ALL, &["ServerReflectionInfo"]),
 ];
@@ -101,10 +104,20 @@ mod tests {
     #[test]
     fn coordinators_may_not_call_raft_methods() {
         for (service, method) in served_methods() {
-            let of_groups = ["RaftService", "PlacementService"].iter().any(|s| service.ends_with(s));
+            let of_groups = ["RaftService", "PlacementService", "OffloadService"].iter().any(|s| service.ends_with(s));
             let member = of_groups || ["Discover", "Join", "ReadModelFile"].contains(&method.as_str());
             assert_eq!(is_allowed(Coordinator, &format!("/{service}/{method}")), !member, "{service}/{method}");
         }
+    }
+
+    #[test]
+    fn encoder_nodes_reach_no_data() {
+        let allowed = served_methods()
+            .into_iter()
+            .filter(|(service, method)| is_allowed(Encoder, &format!("/{service}/{method}")));
+        let mut methods = Vec::from_iter(allowed.map(|(_, method)| method));
+        methods.sort();
+        assert_eq!(methods, ["GetBriefing", "Help", "ReadModelFile"]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod group_commit;
 mod list;
 mod metadata;
 mod models;
+mod offload;
 mod placement;
 mod put_result;
 mod read;
@@ -29,6 +30,7 @@ use omma_common::rpc::{RpcLayer, Traces};
 use omma_common::serve::{Security, hold_until_sent, listen};
 use omma_common::shutdown::Shutdown;
 use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
+use omma_proto::internal::v1::offload_service_server::OffloadServiceServer;
 use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
 use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
 use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
@@ -55,6 +57,7 @@ use tower::layer::{Layer, layer_fn};
 use tower::util::MapResponseLayer;
 use tower::{BoxError, service_fn};
 
+use self::offload::{MAX_HELPER_BYTES, OffloadApi};
 use self::shard_api::{ApiResult, RpcResult, ShardApi};
 use crate::group::RaftApi;
 use crate::node::{Node, blocking};
@@ -89,7 +92,9 @@ pub(crate) async fn serve(
             $service.max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES)
         };
     }
+    let offload = OffloadServiceServer::new(OffloadApi::new(node.clone(), shutdown.clone()));
     let routes = Routes::new(health_service)
+        .add_service(offload.max_decoding_message_size(MAX_HELPER_BYTES))
         .add_service(reflection)
         .add_service(limited!(ShardServiceServer::new(ShardApi { node: node.clone() })))
         .add_service(limited!(MetadataServiceServer::from_arc(node.clone())))

@@ -1,5 +1,5 @@
-//! Writes. The images of a put become records, and the records become one command in the Raft log. Only the leader encodes
-//! the pictures, so that all replicas store the same values.
+//! Writes. The images of a put become records, and the records become one command in the Raft log. Only the leader has
+//! the pictures encoded, so that all replicas store the same values.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;

@@ -1,4 +1,7 @@
-//! The step of a job that backfills a field: its source computes the values of some images, and one command stores them.
+//! The step of a job that backfills a field: its source computes the values of some images, and commands store them.
+//!
+//! It first goes from the newest image to the oldest, because people look for recent ones most. Then the cursor passes over all from
+//! the oldest on: it counts those that are left as skipped, and follows further writes.
 //!
 //! Each value names its document, so that an image with another picture by now does not get it. The new document of such an
 //! image lies beyond the cursor.
@@ -13,8 +16,10 @@ use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::Values;
 use omma_common::schema::{FieldView, Schema};
-use omma_encoder::{Device, Flow};
+use omma_encoder::Flow;
 use omma_proto::internal::v1::{ComputedValue, GroupRequestHeader};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 use super::{STEP_TIME, Step};
@@ -26,11 +31,15 @@ use crate::node::{Node, blocking};
 use crate::runtime::cores;
 
 /// Most images of a step.
-const MAX_IMAGES: usize = 512;
-/// Most numbers in the embeddings of a step, even if each picture has all the regions that it can have: half of a message.
+const MAX_IMAGES: usize = 4096;
+/// Most pictures under way for the sake of fast helpers. A tenant has room for not many more in an encoder.
+const MAX_IN_FLIGHT: usize = 160;
+/// Most images of a command.
+const MAX_PER_COMMAND: usize = 512;
+/// Most numbers in the embeddings of a command, even if each picture has all the regions that it can have: half of a message.
 const MAX_NUMBERS: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
-/// Pictures in flight for each node with a GPU: one batch runs, one waits, and one is decoded.
-const IN_FLIGHT_ON_GPU: usize = 96;
+/// `JobPart.last_doc` once the way from the newest image has ended.
+const AT_OLDEST: DocId = 1;
 /// Time limit for one image. On a busy node it only gets a share of the processors.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -42,11 +51,12 @@ impl Step<'_> {
             self.shard.announce_schema(&header).await?;
         }
         self.begin_read().await?;
-        let (state, scan) = (self.shard.state.clone(), self.next_scan(field));
+        let (state, scan, goes_back) =
+            (self.shard.state.clone(), self.next_scan(field), self.part.last_doc != AT_OLDEST);
         let (Scanned { documents, passed_over, cursor, is_end, .. }, total) = blocking(move || {
             let snapshot = state.snapshot_of(uid)?;
-            let found = snapshot.scan(&scan)?;
-            let total = snapshot.missing(id, &scan.slots, found.is_end)?;
+            let found = if goes_back { snapshot.scan_back(&scan)? } else { snapshot.scan(&scan)? };
+            let total = snapshot.missing(id, &scan.slots, found.is_end && !goes_back)?;
             Ok::<_, StateError>((found, total))
         })
         .await?;
@@ -59,6 +69,11 @@ impl Step<'_> {
         }
         let left = total.saturating_sub(count) + unusable;
         let part = &mut *self.part;
+        if goes_back {
+            (part.last_doc, part.finished) = (if is_end { AT_OLDEST } else { cursor }, false);
+            part.remaining_count = left.saturating_sub(part.skipped_count);
+            return Ok(());
+        }
         part.skipped_count = if is_end { left } else { left.min(part.skipped_count + passed_over + unusable) };
         // An image that was replaced meanwhile may lack the field again. Only a further step can tell.
         let is_certain = self.done_count + unusable == count;
@@ -68,23 +83,27 @@ impl Step<'_> {
 
     fn next_scan(&self, field: FieldView) -> Scan {
         let in_step_time = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
-        let that_fit = MAX_IMAGES.min(MAX_NUMBERS / (field.dimension().max(1) * (MAX_REGIONS + 1)));
+        let cursor = match self.part.last_doc {
+            0 => DocId::MAX,
+            AT_OLDEST => self.part.cursor,
+            reached => reached,
+        };
         Scan {
             lacking: field.id,
             needed: Some(field.computed_from().map_or(THUMBNAIL, |input| input.id)),
             fields: vec![FILE],
-            cursor: self.part.cursor,
+            cursor,
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
             // The first step only counts, so that people see at once how much there is to do.
-            most: self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight()).min(that_fit)),
+            most: self.part.report_time.map_or(0, |_| in_step_time.max(self.in_flight(field)).min(MAX_IMAGES)),
         }
     }
 
-    /// How many pictures keep all nodes busy, if they are like this one.
-    fn in_flight(&self) -> usize {
-        let is_cpu = self.node.encoder.default_model().device() == Device::Cpu;
-        self.node.metadata.current().nodes.len().max(1) * if is_cpu { 2 * cores() } else { IN_FLIGHT_ON_GPU }
+    /// How many pictures keep all nodes busy.
+    fn in_flight(&self, field: FieldView) -> usize {
+        let of_model = self.node.models.get(field.space_id()).map_or(0, |model| model.job_capacity());
+        of_model.clamp(1, MAX_IN_FLIGHT).max(self.node.metadata.current().nodes.len().max(1) * 2 * cores())
     }
 
     /// Stores the values that can be computed. Returns the number of unusable images, or the first other error.
@@ -99,19 +118,35 @@ impl Step<'_> {
         let deadline = Deadline::after(TIMEOUT);
         let calls: Vec<_> =
             documents.into_iter().map(|document| compute(node, header, field, document, deadline)).collect();
-        let computed: Vec<_> = futures::stream::iter(calls).buffer_unordered(self.in_flight()).collect().await;
-        self.turn = None;
-        let (mut values, mut unusable, mut failure) = (Vec::new(), 0, None);
-        for result in computed {
-            match result {
-                Ok(value) => values.push(value),
-                Err(error) if error.reason.code() == Code::InvalidArgument => unusable += 1,
-                Err(error) => failure = failure.or(Some(error)),
+        let (in_flight, turn) = (self.in_flight(field), self.turn.take());
+        let per_command = MAX_PER_COMMAND.min(MAX_NUMBERS / (field.dimension().max(1) * (MAX_REGIONS + 1)));
+        // The models go on while a command is stored.
+        let (computed, unstored) = mpsc::channel(per_command);
+        let compute = async move {
+            let mut results = futures::stream::iter(calls).buffer_unordered(in_flight);
+            while let Some(result) = results.next().await
+                && computed.send(result).await.is_ok()
+            {}
+            drop(turn);
+        };
+        let store = async {
+            let (mut unusable, mut failure) = (0, None);
+            let mut chunks = ReceiverStream::new(unstored).chunks(per_command);
+            while let Some(results) = chunks.next().await {
+                let mut values = Vec::new();
+                for result in results {
+                    match result {
+                        Ok(value) => values.push(value),
+                        Err(error) if error.reason.code() == Code::InvalidArgument => unusable += 1,
+                        Err(error) => failure = failure.or(Some(error)),
+                    }
+                }
+                values.sort_unstable_by_key(|value| value.doc);
+                self.done_count += self.set_values(field.id, header, values).await?;
             }
-        }
-        values.sort_unstable_by_key(|value| value.doc);
-        self.done_count = self.set_values(field.id, header, values).await?;
-        failure.map_or(Ok(unusable), Err)
+            failure.map_or(Ok(unusable), Err)
+        };
+        tokio::join!(compute, store).1
     }
 }
 

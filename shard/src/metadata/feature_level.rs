@@ -13,7 +13,9 @@ use crate::group::state_machine::StateError;
 /// in one cluster with this one.
 pub(crate) const OLDEST: u32 = 9;
 /// The highest level that this version knows. Below it, coordinators propose nothing that older nodes would refuse.
-pub(crate) const NEWEST: u32 = 10;
+pub(crate) const NEWEST: u32 = PARTIAL_DELETES;
+/// From this level on, a delete may be applied in several commands.
+pub(crate) const PARTIAL_DELETES: u32 = 11;
 
 /// Raises the level to `to`, and returns whether anything changed. It is never lowered.
 pub(super) fn raise(metadata: &mut Metadata, to: u32) -> bool {

@@ -46,6 +46,8 @@ struct State {
     listed: HashSet<Digest>,
     /// The clients who have sent the projections that are not listed.
     senders: HashMap<Digest, u64>,
+    /// Files outside this folder that peers may read.
+    elsewhere: HashMap<Digest, PathBuf>,
 }
 
 struct Partial {
@@ -143,9 +145,15 @@ impl ModelFiles {
         Ok(size)
     }
 
+    /// Lets [`ModelFiles::read`] read a file outside this folder.
+    pub(super) fn serve_from(&self, digest: Digest, path: PathBuf) {
+        self.state.lock().elsewhere.insert(digest, path);
+    }
+
     /// Reads the part of a finished file that begins at `offset`; it is empty at the end.
     pub(crate) fn read(&self, digest: Digest, offset: u64) -> Result<Bytes, ApiError> {
-        let file = File::open(self.path(digest)).map_err(|error| match error.kind() {
+        let elsewhere = |missing| self.state.lock().elsewhere.get(&digest).ok_or(missing).and_then(File::open);
+        let file = File::open(self.path(digest)).or_else(elsewhere).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => ApiError::new(Reason::ModelNotFound, "it does not have the file"),
             _ => failed(error),
         })?;

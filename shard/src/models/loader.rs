@@ -15,16 +15,16 @@ use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::model_files;
 use omma_common::tls::Dialer;
 use omma_encoder::{Encoder, LoadedModel, ModelSource};
-use omma_proto::internal::v1::ReadModelFileRequest;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
+use omma_proto::internal::v1::{Metadata, ReadModelFileRequest};
 use omma_proto::v1::{Model, ModelFile, UploadModelFileRequest};
 use parking_lot::Mutex;
 use tempfile::TempDir;
+use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::files::ModelFiles;
 use crate::memory::{Limit, Memory};
-use crate::metadata::MetadataStateMachine;
 use crate::runtime::blocking;
 
 /// Time limits for asking a peer whether it has a file, and for a part of it.
@@ -43,7 +43,8 @@ pub(super) struct Installed {
 pub(crate) struct Loader {
     pub(crate) encoder: Encoder,
     pub(crate) files: Arc<ModelFiles>,
-    pub(crate) metadata: MetadataStateMachine,
+    /// An encoder node knows only the nodes and the models.
+    pub(crate) metadata: watch::Receiver<Arc<Metadata>>,
     pub(crate) dialer: Dialer,
     pub(crate) node_id: NodeId,
     /// This node's address, for messages.
@@ -57,6 +58,10 @@ pub(crate) struct Loader {
 type Peer = ShardServiceClient<Channel>;
 
 impl Loader {
+    pub(super) fn current(&self) -> Arc<Metadata> {
+        self.metadata.borrow().clone()
+    }
+
     /// Gets and loads `model`.
     ///
     /// # Errors
@@ -123,7 +128,7 @@ impl Loader {
 
     /// The peers that have `file`, the quickest first.
     fn peers_with(&self, file: &ModelFile) -> impl futures::Stream<Item = (String, Peer)> + Unpin + use<> {
-        let metadata = self.metadata.current();
+        let metadata = self.current();
         let ask = |address: &String| {
             let channel = self.dialer.node_channel(address, PART_TIMEOUT);
             let (address, file) = (address.clone(), file.clone());

@@ -3,6 +3,7 @@
 //! `files` keeps their files by digest, `loader` gets missing ones from other nodes and loads a model if the free memory allows
 //! it, and an `entry` holds the result. `projections` keeps the weights of learned fields among the same files.
 
+mod default_files;
 mod entry;
 mod files;
 mod loader;
@@ -18,13 +19,15 @@ pub(crate) use files::ModelFiles;
 pub(crate) use loader::Loader;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
+use omma_common::metrics::Scrape;
 use omma_common::model_files::{self, Digest};
 use omma_common::models::own_space_id;
 use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
 use omma_proto::internal::v1::{self as internal, Metadata, ModelTraits, PictureParts};
-use omma_proto::v1::{BoundingBox, Model, ModelStatus, VectorSpace};
+use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
 use projections::Projections;
+use tokio::sync::watch;
 
 use crate::metadata::fields;
 use crate::runtime::blocking;
@@ -46,6 +49,7 @@ pub(crate) struct Models {
     entries: RwLock<Vec<Entry>>,
     /// The node has tried to load the models that were listed at its start.
     has_started: AtomicBool,
+    default_files: Arc<tokio::sync::Mutex<Option<Vec<ModelFile>>>>,
 }
 
 impl Models {
@@ -56,7 +60,17 @@ impl Models {
             loader,
             entries: RwLock::default(),
             has_started: AtomicBool::new(false),
+            default_files: Arc::default(),
         }
+    }
+
+    /// What this node knows of its cluster.
+    pub(crate) fn metadata(&self) -> Arc<Metadata> {
+        self.loader.current()
+    }
+
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Metadata>> {
+        self.loader.metadata.clone()
     }
 
     pub(crate) fn files(&self) -> Arc<ModelFiles> {
@@ -88,11 +102,24 @@ impl Models {
     /// The default model, the listed ones, and then those that are only prepared: a refused copy of a model has its vector
     /// space, but may have another calibration or text tower.
     fn loaded(&self) -> Vec<LoadedModel> {
-        let (entries, metadata) = (self.entries.read(), self.loader.metadata.current());
+        let (entries, metadata) = (self.entries.read(), self.loader.current());
         let (listed, prepared): (Vec<_>, Vec<_>) =
             entries.iter().partition(|entry| metadata.models.iter().any(|model| entry.is(model)));
         let added = listed.into_iter().chain(prepared).filter_map(|entry| entry.outcome()?.ok());
         [self.loader.encoder.default_model().clone()].into_iter().chain(added).collect()
+    }
+
+    /// Those of the cluster's models that are loaded.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = LoadedModel> + use<> {
+        let loaded = |model: &Model| self.get(&model.vector_space.as_ref()?.id);
+        Vec::from_iter(self.metadata().models.iter().filter_map(loaded)).into_iter()
+    }
+
+    pub(crate) fn scrape(&self, out: &mut Scrape) {
+        for model in self.status(&self.metadata()).iter().filter(|model| model.loaded) {
+            let (help, labels) = ("The highest rate that a model has kept up.", [("model", &*model.name)]);
+            out.gauge("omma_model_pictures_per_second", help, &labels, model.pictures_per_second);
+        }
     }
 
     /// The traits of the loaded models, by the ids of their vector spaces.
@@ -120,8 +147,16 @@ impl Models {
                 Some(Err(error)) => error.message,
                 _ => "the node is getting its files and loading it".to_owned(),
             };
-            let images_encoded = loaded.as_ref().map_or(0, |model| model.counters().images);
-            ModelStatus { name: model.name.clone(), loaded: loaded.is_some(), problem, images_encoded }
+            let status = ModelStatus { name: model.name.clone(), problem, ..ModelStatus::default() };
+            let Some(loaded) = loaded else { return status };
+            let (device, pictures_per_second) = (loaded.device().to_string(), loaded.pictures_per_second());
+            ModelStatus {
+                loaded: true,
+                images_encoded: loaded.counters().images,
+                device,
+                pictures_per_second,
+                ..status
+            }
         };
         metadata.models.iter().map(of).collect()
     }
@@ -171,7 +206,7 @@ impl Models {
         let is_prepared = |entry: &Entry| entry.prepared_until.is_some();
         // A client that was refused tries another name or other files, and needs the memory of its first attempt.
         let is_replaced = |entry: &Entry| entry.wanted().name == model.name || entry.wanted().files == model.files;
-        let listed = self.loader.metadata.current();
+        let listed = self.loader.current();
         let is_listed = |entry: &Entry| listed.models.iter().any(|model| entry.is(model));
         entries.retain(|entry| is_listed(entry) || !is_replaced(entry) || entry.outcome().is_none());
         if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED {
@@ -187,7 +222,7 @@ impl Models {
 
     /// Follows the metadata as long as the node runs: loads what is missing, and unloads and deletes what is gone.
     pub(crate) async fn follow(&self) {
-        let (mut changes, begun) = (self.loader.metadata.watch(), Instant::now());
+        let (mut changes, begun) = (self.watch(), Instant::now());
         loop {
             let (metadata, now) = (changes.borrow_and_update().clone(), Instant::now());
             let prepared = self.reconcile(&metadata, now);

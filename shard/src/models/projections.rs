@@ -61,7 +61,7 @@ impl Projections {
     /// Follows the metadata as long as the node runs, so that each node has a copy of each file.
     pub(crate) async fn follow(&self) {
         loop {
-            let listed: Vec<Projection> = projections(&self.loader.metadata.current()).cloned().collect();
+            let listed: Vec<Projection> = projections(&self.loader.current()).cloned().collect();
             self.loaded.lock().retain(|digest, _| listed.iter().any(|projection| projection.digest == digest));
             for projection in &listed {
                 if let Err(reason) = self.get(projection).await {

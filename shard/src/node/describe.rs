@@ -85,7 +85,8 @@ impl Node {
         replicas.extend(
             self.local_replicas().iter().map(|shard| self.replica_state(&shard.replica.status(), shard.state.stats())),
         );
-        GetNodeStatusResponse { node: Some(node), replicas, collections: Vec::new() }
+        let encoder_nodes = self.encoder_nodes.lock().values().cloned().collect();
+        GetNodeStatusResponse { node: Some(node), replicas, collections: Vec::new(), encoder_nodes }
     }
 
     /// What this node's replicas have of one collection. It costs no more if there are others.

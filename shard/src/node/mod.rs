@@ -59,6 +59,8 @@ use crate::group::{AddressBook, GroupError, GroupHost, Replica};
 use crate::images::{ImageState, Preloads};
 use crate::metadata::MetadataStateMachine;
 use crate::models::{Loader, ModelFiles, Models};
+use crate::offload::helper::Helper;
+use crate::offload::link::EncoderNodes;
 pub(crate) use crate::runtime::blocking;
 use crate::runtime::cores;
 use crate::store::{Store, StoreError};
@@ -175,6 +177,7 @@ pub(crate) struct Node {
     /// Why the last attempt to form or join a cluster failed.
     join_obstacle: Mutex<Option<String>>,
     encoders: Encoders,
+    pub(crate) encoder_nodes: EncoderNodes,
     /// Compare thumbnails: for requests, and for jobs.
     pub(crate) comparer: Comparer,
     pub(crate) job_comparer: Comparer,
@@ -207,7 +210,7 @@ impl Node {
         let models = Models::new(Loader {
             encoder: encoder.clone(),
             files: Arc::new(blocking(move || ModelFiles::open(&folder, disk_space)).await),
-            metadata: metadata.clone(),
+            metadata: metadata.watch(),
             dialer: dialer.clone(),
             node_id: identity.node_id,
             address: config.advertise.clone(),
@@ -234,6 +237,7 @@ impl Node {
             recall: RecallSampler::new(config.flags.recall_sample),
             join_obstacle: Mutex::default(),
             encoders: Encoders::default(),
+            encoder_nodes: EncoderNodes::default(),
             comparer: Comparer::start(false).map_err(NodeError::Encoder)?,
             job_comparer: Comparer::start(true).map_err(NodeError::Encoder)?,
             comparisons: Mutex::default(),
@@ -274,7 +278,10 @@ impl Node {
 
     /// Does the node's background work, but for jobs. Never returns.
     pub(crate) async fn follow_cluster(&self) {
+        let Self { encoder, models, dialer, .. } = self;
+        let helper = Helper { node_id: self.node_id, name: None, encoder, models, dialer };
         tokio::join!(
+            helper.help_all(),
             bootstrap::keep_registered(self),
             reconcile::follow(self),
             self.models.follow(),

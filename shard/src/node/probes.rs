@@ -81,6 +81,9 @@ impl HealthSource for Node {
             out.gauge("omma_store_bytes", "Disk space that a store takes.", &[("store", store)], bytes as f64);
         }
         self.scrape_tenants(out);
+        self.models.scrape(out);
+        let encoder_nodes = self.encoder_nodes.lock().len() as f64;
+        out.gauge("omma_encoder_nodes", "Encoder nodes that are connected to this node.", &[], encoder_nodes);
         self.config.disk_space.scrape(out);
         self.config.images.memory.scrape(out);
         let member = self.metadata.current().nodes.iter().any(|node| node.node_id == self.node_id);

@@ -15,8 +15,8 @@ use parking_lot::{Mutex, RwLock};
 use super::{MEMTABLE_BYTES, StoreError, StoreInner, Value};
 
 type Entries = Box<dyn Iterator<Item = fjall::Result<(Value, Value)>> + Send>;
-/// Reads between two keys. A closure, because the tree does not export the type of its versions.
-type ReadRange = dyn Fn(Bound<Value>, Bound<Value>) -> Entries + Send + Sync;
+/// Reads between two keys, backwards if asked. A closure, because the tree does not export the type of its versions.
+type ReadRange = dyn Fn(Bound<Value>, Bound<Value>, bool) -> Entries + Send + Sync;
 
 /// A table at one moment. It keeps the memtables and the files of that moment.
 pub(super) struct Moment {
@@ -67,9 +67,10 @@ impl TableView {
         let seqno = snapshot.seqno();
         // The tree has this version as long as the snapshot exists.
         let version = self.keyspace.tree.get_version_history_lock().get_version_for_snapshot(seqno);
-        let read = move |first: Bound<Value>, last: Bound<Value>| -> Entries {
+        let read = move |first: Bound<Value>, last: Bound<Value>, backwards: bool| -> Entries {
             let entries = Tree::create_internal_range(version.clone(), &(first, last), seqno, None);
-            Box::new(entries.map(|entry| Ok(entry.map(|entry| (entry.key.user_key, entry.value))?)))
+            let entries = entries.map(|entry| Ok(entry.map(|entry| (entry.key.user_key, entry.value))?));
+            if backwards { Box::new(entries.rev()) } else { Box::new(entries) }
         };
         Arc::new(Moment { read: Box::new(read), snapshot: RwLock::new(Some(snapshot)), files: Mutex::default() })
     }
@@ -114,9 +115,18 @@ impl TableView {
         &self,
         range: R,
     ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<K, R> {
+        self.range_in_order(range, false)
+    }
+
+    /// The same, from the last key to the first one if `backwards` is set.
+    pub fn range_in_order<K: AsRef<[u8]>, R: RangeBounds<K>>(
+        &self,
+        range: R,
+        backwards: bool,
+    ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<K, R> {
         let owned = |bound: Bound<&K>| bound.map(|key| Value::from(key.as_ref()));
         let moment = self.moment.clone().unwrap_or_else(|| self.now());
-        let entries = (moment.read)(owned(range.start_bound()), owned(range.end_bound()));
+        let entries = (moment.read)(owned(range.start_bound()), owned(range.end_bound()), backwards);
         let inner = self.inner.clone();
         let mut failed = false;
         entries.map(move |entry| entry.map_err(|e| inner.error(e))).take_while(move |entry| {

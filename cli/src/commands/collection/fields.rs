@@ -9,6 +9,7 @@ use omma_common::models::{name_in_cluster, whole_space};
 use omma_common::schema::Schema;
 use serde_json::json;
 
+use super::estimate;
 use super::show::describe;
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -85,6 +86,10 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let there =
         Schema::from(&before).added().find(|field| field.is_vector() && field.vector_space.as_ref() == Some(&space));
     let background = args.background || there.is_some_and(|field| field.background);
+    let lacking = before.image_count().saturating_sub(there.map_or(0, |field| field.image_count()));
+    // The admin of one collection may not see the status.
+    let status = omma.status().await.unwrap_or_default();
+    estimate::sentence(&status, &model.name, lacking).into_iter().for_each(note);
     let (name, vector_space) = (args.name.unwrap_or_default(), args.as_published.then_some(space));
     let field = Field { name, model: model.name, background, vector_space, ..Field::default() };
     fill(context, omma, &args.collection, field, args.no_wait).await

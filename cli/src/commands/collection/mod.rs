@@ -1,5 +1,6 @@
 //! `omma collection …`: creates, shows, changes and deletes collections.
 
+mod estimate;
 mod fields;
 mod regions;
 pub(super) mod show;

@@ -20,6 +20,7 @@ pub(crate) async fn cluster_status(
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,
         nodes: status::nodes(&map, &answers),
+        encoder_nodes: status::encoder_nodes(&answers),
         groups: status::groups(&map, &answers),
         vector_space: map.encoder_space.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -8,7 +8,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_proto::internal::v1::{GetNodeStatusRequest, GetNodeStatusResponse, Node};
-use omma_proto::v1::{Agreement, Collection, GroupStatus, NodeStatus, ReplicaStatus};
+use omma_proto::v1::{Agreement, Collection, EncoderNodeStatus, GroupStatus, NodeStatus, ReplicaStatus};
 
 use crate::cluster_map::map::slot_count;
 use crate::cluster_map::{ClusterCache, ClusterMap};
@@ -44,6 +44,12 @@ pub(crate) fn nodes(map: &ClusterMap, answers: &NodeAnswers) -> Vec<NodeStatus> 
         }
     };
     map.nodes.iter().map(node).collect()
+}
+
+/// The encoder nodes that any shard node knows, by name.
+pub(crate) fn encoder_nodes(answers: &NodeAnswers) -> Vec<EncoderNodeStatus> {
+    let all = answers.values().flat_map(|answer| &answer.encoder_nodes);
+    BTreeMap::from_iter(all.map(|node| ((&node.name, node.node_id), node))).into_values().cloned().collect()
 }
 
 /// The metadata group, then the shard groups.
@@ -196,6 +202,7 @@ mod tests {
                 thumbnail_bytes: 100 * images,
                 memory_bytes: 400 * images,
             }],
+            encoder_nodes: Vec::new(),
         }
     }
 

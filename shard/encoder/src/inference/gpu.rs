@@ -1,6 +1,7 @@
 //! Chooses a GPU for a model's pictures, if there is one that gives the CPU's embeddings. `guard` then runs its batches.
 
 mod guard;
+pub(crate) mod simulated;
 
 use omma_common::vector::normalise;
 
@@ -107,7 +108,7 @@ pub(super) fn gist(problem: &Problem) -> String {
 }
 
 /// A picture of waves, whose direction and length differ for each number and colour.
-fn sample([channels, height, width]: [usize; 3], number: usize) -> impl Iterator<Item = f32> {
+pub(crate) fn sample([channels, height, width]: [usize; 3], number: usize) -> impl Iterator<Item = f32> {
     (0..channels * height * width).map(move |at| {
         let (x, y, wave) = (at % width, at / width % height, (number * channels + at / width / height) as f32);
         ((x as f32 * wave.cos() + y as f32 * wave.sin()) * 0.03 * (1.0 + wave)).sin()
@@ -115,7 +116,7 @@ fn sample([channels, height, width]: [usize; 3], number: usize) -> impl Iterator
 }
 
 /// 0 if one of them is not finite, or if their dimensions differ.
-fn cosine(mut a: Vec<f32>, mut b: Vec<f32>) -> f32 {
+pub(crate) fn cosine(mut a: Vec<f32>, mut b: Vec<f32>) -> f32 {
     let dimension = b.len();
     let both = normalise(&mut a, dimension).and_then(|()| normalise(&mut b, dimension));
     both.map_or(0.0, |()| a.iter().zip(b).map(|(a, b)| a * b).sum())

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
 use image::RgbImage;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -49,7 +50,8 @@ pub(crate) struct Input {
     /// The model's position in the request.
     pub(crate) model: usize,
     pub(crate) view: View,
-    pub(crate) numbers: Vec<f32>,
+    /// See [`Preprocessing::pixels`].
+    pub(crate) pixels: Bytes,
 }
 
 /// The bytes beside it are the pixels of each view that is shown, and then the thumbnail or the decoded picture.
@@ -122,7 +124,11 @@ fn inputs(request: &Request, size: (u32, u32), is_shown: Vec<bool>, bytes: &mut 
     for (model, (steps, framing)) in request.models.iter().enumerate() {
         for view in framing.views(steps, size) {
             if is_shown.next()? || !matches!(view, View::Part(_)) {
-                inputs.push_back(Input { model, view, numbers: steps.normalise(bytes.split_off(..steps.bytes())?) });
+                inputs.push_back(Input {
+                    model,
+                    view,
+                    pixels: Bytes::copy_from_slice(bytes.split_off(..steps.bytes())?),
+                });
             }
         }
         inputs.back().filter(|last| last.model == model)?;

@@ -228,16 +228,14 @@ impl Preprocessing {
         resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
     }
 
-    /// Makes the model's input of [`Preprocessing::pixels`]: 3 × height × width numbers.
-    pub(crate) fn normalise(&self, pixels: &[u8]) -> Vec<f32> {
-        let mut out = Vec::with_capacity(pixels.len());
+    /// Appends the model's input for [`Preprocessing::pixels`] to `out`: 3 × height × width numbers.
+    pub(crate) fn normalise(&self, pixels: &[u8], out: &mut Vec<f32>) {
         for channel in 0..3 {
             // The number of each of the 256 values.
             let number = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;
             let table: [f32; 256] = std::array::from_fn(number);
             out.extend(pixels.as_chunks::<3>().0.iter().map(|pixel| table[usize::from(pixel[channel])]));
         }
-        out
     }
 }
 

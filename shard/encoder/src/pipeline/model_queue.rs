@@ -8,9 +8,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::vector::normalise;
+use parking_lot::Mutex;
 
-use super::fair_queue::{FairQueue, Lane};
+use super::choice::Load;
+use super::fair_queue::{FairQueue, Flow, Lane};
+use super::helpers::HelperState;
+use super::pace::{Engine, Pace, Run, Speed};
 use super::picture::Decoded;
 use super::wait_estimate::WaitEstimate;
 use super::work::{Shared, spawn};
@@ -37,17 +40,23 @@ pub(crate) struct ModelSetup {
     pub shared_cores: bool,
     /// Threads that share one run on these cores.
     pub threads: usize,
+    /// As it was measured when the model was loaded.
+    pub speed: Speed,
 }
 
 /// One model in one pipeline.
 pub(crate) struct ModelQueue {
-    pub(super) setup: ModelSetup,
+    pub(crate) setup: ModelSetup,
     /// Random bits. Those of a set of models add up to its lane.
     pub(super) lane: u64,
     pub(super) waiting: FairQueue<Decoded>,
     pub(super) wait_estimate: WaitEstimate,
     /// No more pictures are decoded for the model while this many wait, except the first of a lane.
     max_waiting: usize,
+    pace: Mutex<Pace>,
+    pub(super) helpers: Mutex<Vec<Arc<HelperState>>>,
+    /// Each picture that waits to be decoded has a clone: of the first for a write, of the second for a query.
+    undecoded: [Arc<()>; 2],
     counters: Counters,
     pipeline: Arc<Shared>,
 }
@@ -79,7 +88,14 @@ impl Workers {
     ) -> Result<Self, ApiError> {
         let pipeline = Arc::clone(&pipeline.shared);
         let name = if pipeline.purpose == Purpose::Jobs { "omma-job-infer" } else { "omma-infer" };
+        let engine = match setup.shared_cores {
+            true => Engine::Cpu { sessions: sessions.len() },
+            false => Engine::Gpu { batch: setup.max_batch },
+        };
         let queue = Arc::new(ModelQueue {
+            pace: Mutex::new(Pace::new(engine, setup.speed)),
+            helpers: Mutex::default(),
+            undecoded: Default::default(),
             lane: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX),
             wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, sessions.len(), setup.shared_cores),
@@ -116,11 +132,45 @@ impl Drop for Workers {
 impl ModelQueue {
     /// Whether another picture of `lane` may be decoded for this model.
     pub(super) fn has_room(&self, lane: Lane) -> bool {
-        self.waiting.has_room(lane, self.max_waiting)
+        self.helper_has_room(lane.flow).unwrap_or_else(|| self.waiting.has_room(lane, self.max_waiting))
+    }
+
+    pub(super) fn is_for_jobs(&self) -> bool {
+        self.pipeline.purpose == Purpose::Jobs
+    }
+
+    pub(super) fn wake_decoders(&self) {
+        self.pipeline.to_decode.wake();
+    }
+
+    /// Counts a picture among the [`ModelQueue::undecoded`] ones while the result exists. That needs no lock of their queue.
+    pub(super) fn announce(&self, flow: Flow) -> Arc<()> {
+        Arc::clone(&self.undecoded[usize::from(flow.urgent)])
+    }
+
+    pub(super) fn undecoded(&self, urgent: bool) -> usize {
+        Arc::strong_count(&self.undecoded[usize::from(urgent)]) - 1
+    }
+
+    /// Without the pictures that wait to be decoded.
+    pub(super) fn load(&self) -> Load {
+        let (queued, pace) = (self.waiting.sum(|_, length| length), self.pace.lock());
+        Load { speed: pace.speed(Instant::now()), ahead: pace.ahead(queued) }
+    }
+
+    /// As other nodes are to see it. Pictures that wait to be decoded only count if that takes the model's cores.
+    pub(crate) fn offered_load(&self) -> Load {
+        let undecoded = if self.setup.shared_cores { self.undecoded(false) + self.undecoded(true) } else { 0 };
+        let load = self.load();
+        Load { ahead: load.ahead + undecoded, ..load }
+    }
+
+    pub(crate) fn best_speed(&self) -> Speed {
+        self.pace.lock().best
     }
 
     fn infer_loop(&self, mut session: Box<dyn Infer>) {
-        let is_for_jobs = self.pipeline.purpose == Purpose::Jobs;
+        let is_for_jobs = self.is_for_jobs();
         if is_for_jobs {
             os::lower_priority(job_share::NICENESS);
         }
@@ -135,7 +185,7 @@ impl ModelQueue {
                 session.rest();
                 continue;
             }
-            self.pipeline.to_decode.wake();
+            self.wake_decoders();
             let (lanes, batch): (Vec<Lane>, Vec<Decoded>) = batch.into_iter().unzip();
             // If it gets no cores, all deadlines have passed.
             let last = batch.iter().map(|job| &job.ticket).max_by_key(|ticket| ticket.deadline);
@@ -155,22 +205,20 @@ impl ModelQueue {
 
     fn infer(&self, session: &mut dyn Infer, mut batch: Vec<Decoded>) {
         let start = Instant::now();
-        let input = |job: &mut Decoded| {
-            job.inputs.front_mut().map(|next| std::mem::take(&mut next.numbers)).unwrap_or_default()
-        };
-        let joined: Vec<f32> = match batch.as_mut_slice() {
-            [one] => input(one),
-            many => many.iter_mut().map(input).collect::<Vec<_>>().concat(),
-        };
-        let result = catch_unwind(AssertUnwindSafe(|| session.run(&joined, batch.len())))
+        let (steps, pictures) = (&self.setup.preprocessing, batch.len());
+        self.pace.lock().begin(pictures, start);
+        let mut joined = Vec::with_capacity(pictures * steps.bytes());
+        batch.iter().filter_map(|job| job.inputs.front()).for_each(|next| steps.normalise(&next.pixels, &mut joined));
+        let result = catch_unwind(AssertUnwindSafe(|| session.run(&joined, pictures)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let end = Instant::now();
+        self.pace.lock().end(Run { start, end, pictures, is_fallback: session.is_fallback() });
         let (share, mut finished) = ((end - start) / u32::try_from(batch.len()).unwrap_or(1), 0);
         for job in &mut batch {
             job.spent += share;
             if job.is_last_run_of_model() {
                 self.wait_estimate.inferred(job.ticket.lane.flow, std::mem::take(&mut job.spent));
-                finished += 1;
+                finished += u64::from(job.is_counted);
             }
         }
         let vectors = match result {
@@ -190,20 +238,15 @@ impl ModelQueue {
             INFERENCE_SECONDS.observe_duration(end - start);
             BATCH_PICTURES.observe(batch.len() as f64);
         }
-        let pictures = batch.len() as i64;
-        for (mut job, mut embedding) in batch.into_iter().zip(vectors) {
+        for (mut job, embedding) in batch.into_iter().zip(vectors) {
             job.ticket.trace.interval("inference queue", job.queued_at, start, &[]);
-            job.ticket.trace.interval("inference", start, end, &[("pictures", pictures)]);
-            if let Err(problem) = normalise(&mut embedding, self.setup.dimension).and_then(|()| job.add(embedding)) {
-                job.ticket.answer(Err(ApiError::new(Reason::Internal, format!("the model's output {problem}"))));
-                continue;
-            }
+            job.ticket.trace.interval("inference", start, end, &[("pictures", pictures as i64)]);
             job.encoded.queue += start.saturating_duration_since(job.queued_at);
             job.encoded.inference += end - start;
-            if is_timed && job.inputs.is_empty() {
+            if is_timed && job.inputs.len() == 1 {
                 ENCODER_QUEUE_SECONDS.observe_duration(job.encoded.queue);
             }
-            Decoded { queued_at: end, ..job }.pass_on();
+            job.go_on(embedding, end);
         }
     }
 }

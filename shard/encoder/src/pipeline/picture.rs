@@ -8,7 +8,7 @@ use bytes::Bytes;
 use omma_common::boxes;
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
-use omma_common::error::ApiError;
+use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry::TracePoint;
 use omma_common::vector::{InvalidVector, normalise};
 use tokio::sync::oneshot;
@@ -50,6 +50,8 @@ pub(super) struct Undecoded {
     /// Only a query has one.
     pub(super) latest_start: Option<LatestStart>,
     pub(super) _bytes: Place,
+    /// See [`ModelQueue::announce`].
+    pub(super) _announced: Vec<Arc<()>>,
 }
 
 /// A picture that waits for inference.
@@ -63,6 +65,10 @@ pub(super) struct Decoded {
     pub(super) ticket: Ticket,
     pub(super) queued_at: Instant,
     pub(super) _turn: Option<Turn>,
+    /// No helper gets it: it has come from another node, or back from one.
+    pub(super) stays_here: bool,
+    /// See [`super::loan::Inference::is_last_view`].
+    pub(super) is_counted: bool,
 }
 
 /// While this exists, a decoded picture still counts among those that its tenant has in progress.
@@ -88,7 +94,7 @@ impl Decoded {
     }
 
     /// Adds the `embedding`, of unit length, that the first input has got.
-    pub(super) fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
+    fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
         let Some(Input { model, view, .. }) = self.inputs.pop_front() else { return Ok(()) };
         let Embeddings { whole, parts } = &mut self.encoded.embeddings[model];
         match view {
@@ -102,10 +108,21 @@ impl Decoded {
         Ok(())
     }
 
+    /// Passes the picture on with the `embedding` that its first input has got `now`.
+    pub(super) fn go_on(mut self, mut embedding: Vec<f32>, now: Instant) {
+        let dimension = self.inputs.front().map_or(0, |input| self.ticket.models[input.model].setup.dimension);
+        match normalise(&mut embedding, dimension).and_then(|()| self.add(embedding)) {
+            Ok(()) => Self { queued_at: now, ..self }.pass_on(),
+            Err(problem) => {
+                self.ticket.answer(Err(ApiError::new(Reason::Internal, format!("the model's output {problem}"))));
+            }
+        }
+    }
+
     /// Queues the picture for its next run, or answers if there is none.
     pub(super) fn pass_on(self) {
         match self.inputs.front().map(|input| Arc::clone(&self.ticket.models[input.model])) {
-            Some(model) => model.waiting.push(self.ticket.lane, self.ticket.deadline, self),
+            Some(model) => model.dispatch(self),
             None => self.ticket.answer(Ok(self.encoded)),
         }
     }

@@ -10,6 +10,7 @@ use super::*;
 use crate::Device;
 use crate::picture::preprocess::{Filter, Preprocessing, Resize};
 
+mod helpers;
 mod several_models;
 mod tenants;
 
@@ -100,8 +101,9 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
     let preprocessing =
         Preprocessing { resize, filter: Filter::Bicubic, crop: None, factor, mean: [0.0; 3], std: [1.0; 3] };
     let (max_batch, shared_cores) = (config.max_batch, config.device == Device::Cpu);
-    Workers::start(pipeline, ModelSetup { preprocessing, dimension: 2, max_batch, shared_cores, threads: 1 }, workers)
-        .unwrap()
+    let speed = crate::Speed { latency: 0.05, interval: 0.05 };
+    let setup = ModelSetup { preprocessing, dimension: 2, max_batch, shared_cores, threads: 1, speed };
+    Workers::start(pipeline, setup, workers).unwrap()
 }
 
 fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<WithModel> {

@@ -53,7 +53,8 @@ impl Shared {
 
     /// Decodes a picture and passes it on, or answers with its error.
     fn decode(self: &Arc<Self>, decoder: &mut Decoder, undecoded: Undecoded, start: Instant) {
-        let Undecoded { picture, ticket, queued_at, latest_start, _bytes } = undecoded;
+        let Undecoded { picture, ticket, queued_at, latest_start, _bytes, _announced } = undecoded;
+        drop(_announced);
         let Some(ticket) = ticket.wanted() else { return };
         if let Some(Err(error)) = latest_start.map(LatestStart::check) {
             return ticket.answer(Err(error));
@@ -72,7 +73,17 @@ impl Shared {
                     ticket.models.iter().any(|model| model.setup.shared_cores).then(|| Turn::hold(self, ticket.lane));
                 let embeddings = vec![Embeddings::default(); ticket.models.len()];
                 let encoded = Encoded { decode, queue, embeddings, ..encoded };
-                Decoded { inputs, spent: Duration::ZERO, encoded, ticket, queued_at: end, _turn }.pass_on();
+                Decoded {
+                    inputs,
+                    spent: Duration::ZERO,
+                    encoded,
+                    ticket,
+                    queued_at: end,
+                    _turn,
+                    stays_here: false,
+                    is_counted: true,
+                }
+                .pass_on();
             }
             Err(error) => ticket.answer(Err(error)),
         }

@@ -6,6 +6,7 @@ use omma_common::slot::{SlotSet, slot_of};
 
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
+use crate::images::store::documents::Documents;
 use crate::images::{DocId, Document, image_count_of, schema_of};
 
 /// Most documents that one call scans.
@@ -49,12 +50,20 @@ pub(crate) struct Scanned {
 impl Snapshot {
     /// Scans the next documents.
     pub(crate) fn scan(&self, scan: &Scan) -> Result<Scanned, StateError> {
+        self.look_through(self.images().scan(scan.cursor.saturating_add(1), &[]), scan)
+    }
+
+    /// Scans the documents before the cursor, the newest first. [`Scanned::remaining`] means nothing.
+    pub(crate) fn scan_back(&self, scan: &Scan) -> Result<Scanned, StateError> {
+        self.look_through(self.images().scan_back(scan.cursor), scan)
+    }
+
+    fn look_through(&self, documents: Documents, scan: &Scan) -> Result<Scanned, StateError> {
         self.check_owned(&scan.slots)?;
         self.check_field(scan.lacking)?;
         let (images, mut found, mut bytes) = (self.images(), Scanned { cursor: scan.cursor, ..Scanned::default() }, 0);
         let all_have_it = self.missing_by_counts(scan.lacking) == 0;
-        let following = images.scan(scan.cursor.saturating_add(1), &[]).take_while(|_| !all_have_it);
-        for (scanned, document) in following.enumerate() {
+        for (scanned, document) in documents.take_while(|_| !all_have_it).enumerate() {
             let Document { doc, record, .. } = document?;
             if doc > scan.last_doc {
                 break;

@@ -168,6 +168,19 @@ impl Images<'_, TableView> {
             Ok(document)
         }))
     }
+
+    /// The documents before `end`, the newest first, without values.
+    pub(in crate::images) fn scan_back(&self, end: DocId) -> Documents {
+        let range = keys::record(self.collection.uid, 0)..keys::record(self.collection.uid, end);
+        Box::new(self.table.range_in_order(range, true).map(|entry| {
+            let (key, record) = entry?;
+            Ok(Document {
+                doc: keys::trailing_key(&key)?,
+                record: open_message("record", &record)?,
+                ..Document::default()
+            })
+        }))
+    }
 }
 
 /// See [`Images::scan`].

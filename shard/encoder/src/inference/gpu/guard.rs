@@ -67,6 +67,10 @@ impl Infer for Guard {
     fn rest(&mut self) {
         self.cpu.rest();
     }
+
+    fn is_fallback(&self) -> bool {
+        self.gpu.failure.lock().is_some()
+    }
 }
 
 impl SharedGpu {

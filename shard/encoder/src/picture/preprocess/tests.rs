@@ -6,7 +6,9 @@ use super::*;
 
 impl Preprocessing {
     fn apply(&self, picture: &Picture, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
-        self.pixels(picture, View::Published, resizer).map(|pixels| self.normalise(&pixels))
+        let mut numbers = Vec::new();
+        self.normalise(&self.pixels(picture, View::Published, resizer)?, &mut numbers);
+        Ok(numbers)
     }
 }
 

@@ -1,0 +1,96 @@
+//! Lets other nodes run a model on this node's decoded pictures, and runs it on theirs.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use omma_common::deadline::Deadline;
+use omma_common::error::ApiError;
+
+use crate::inference::gpu::{cosine, sample};
+use crate::pipeline::model_queue::ModelQueue;
+use crate::{Encoder, Flow, Framing, Helper, Inference, Load, LoadedModel, Loan};
+
+/// Least cosine between two nodes' embeddings of the test picture. One may compute in 8 bits, and the other in 16.
+const MIN_AGREEMENT: f32 = 0.95;
+
+/// A picture, and the embedding that a helper must make of it.
+pub struct KnownAnswer {
+    /// What the helper is to do.
+    pub inference: Inference,
+    embedding: Vec<f32>,
+}
+
+impl KnownAnswer {
+    /// Checks a helper's `embedding`.
+    ///
+    /// # Errors
+    /// With its cosine to the right one.
+    pub fn check(&self, embedding: Vec<f32>) -> Result<(), f32> {
+        let agreement = cosine(embedding, self.embedding.clone());
+        if agreement >= MIN_AGREEMENT { Ok(()) } else { Err(agreement) }
+    }
+}
+
+impl LoadedModel {
+    fn queue(&self, is_of_job: bool) -> &Arc<ModelQueue> {
+        if is_of_job { &self.0.for_jobs.queue } else { &self.0.for_requests.queue }
+    }
+
+    /// Lets `send` have those pictures of jobs, or of requests, that a node with this `load` would finish first. It must not block.
+    pub fn add_helper(&self, is_of_job: bool, load: Load, send: impl Fn(Loan) + Send + Sync + 'static) -> Helper {
+        Helper::new(self.queue(is_of_job), load, Box::new(send))
+    }
+
+    /// Whether `helper` was added to this very model, and not to one that was loaded earlier.
+    pub fn has_helper(&self, helper: &Helper) -> bool {
+        [false, true].into_iter().any(|is_of_job| helper.serves(self.queue(is_of_job)))
+    }
+
+    /// How busy it is on this node with the pictures of jobs, or of requests.
+    pub fn load(&self, is_of_job: bool) -> Load {
+        self.queue(is_of_job).offered_load()
+    }
+
+    /// The highest rate that it has kept up on this node, without decoding. A model that crops needs two runs to see a whole picture.
+    pub fn pictures_per_second(&self) -> f64 {
+        let interval = self.queue(false).best_speed().interval.min(self.queue(true).best_speed().interval);
+        (interval * Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len() as f64).max(1e-6).recip()
+    }
+
+    /// How many pictures of a job must be under way to keep this node and its helpers busy.
+    pub fn job_capacity(&self) -> usize {
+        self.queue(true).capacity()
+    }
+}
+
+impl Encoder {
+    /// Runs `model` for another node. Returns an embedding of unit length.
+    ///
+    /// # Errors
+    /// If the pixels do not fit the model; else as [`Encoder::encode`].
+    pub async fn infer(&self, inference: Inference, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
+        let (pipeline, queue) =
+            (if inference.is_of_job { &self.0.jobs } else { &self.0.requests }, model.queue(inference.is_of_job));
+        pipeline.infer(inference, queue).await
+    }
+
+    /// A test for helpers of `model`. The first call runs the model.
+    ///
+    /// # Errors
+    /// As [`Encoder::encode`].
+    pub async fn known_answer(&self, model: &LoadedModel, deadline: Deadline) -> Result<KnownAnswer, ApiError> {
+        let (width, height) = model.0.model.preprocessing.output().unwrap_or_default();
+        let planes = Vec::from_iter(sample([3, height as usize, width as usize], 1));
+        let byte = |at: usize| (128.0 + 100.0 * planes[at % 3 * (planes.len() / 3) + at / 3]) as u8;
+        let pixels = Bytes::from_iter((0..planes.len()).map(byte));
+        let inference = Inference { pixels, flow: Flow::COMMON, is_of_job: false, is_last_view: true, deadline };
+        let embedding = match model.0.known_answer.get() {
+            Some(known) => known,
+            None => {
+                let own = self.infer(Inference { is_last_view: false, ..inference.clone() }, model).await?;
+                model.0.known_answer.get_or_init(|| own)
+            }
+        };
+        Ok(KnownAnswer { inference, embedding: embedding.clone() })
+    }
+}

@@ -1,0 +1,74 @@
+//! Serves the helpers of this node: encoder nodes, and other shard nodes.
+
+use std::sync::Arc;
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::serve::ConnectInfo;
+use omma_common::shutdown::Shutdown;
+use omma_common::tls::PeerKind;
+use omma_proto::internal::v1::offload_service_server::OffloadService;
+use omma_proto::internal::v1::{self as internal, GetBriefingRequest, GetBriefingResponse, HelpRequest, HelpResponse};
+use tokio::sync::{Semaphore, mpsc};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+use super::errors::cluster_forming;
+use super::shard_api::RpcResult;
+use crate::node::Node;
+use crate::offload::link::Link;
+
+/// Most helpers of one node.
+const MAX_HELPERS: usize = 512;
+/// Largest message of a helper: an embedding, or the state of all its models.
+pub(super) const MAX_HELPER_BYTES: usize = 64 << 10;
+
+pub(super) struct OffloadApi {
+    node: Arc<Node>,
+    shutdown: Shutdown,
+    places: Arc<Semaphore>,
+}
+
+impl OffloadApi {
+    pub(super) fn new(node: Arc<Node>, shutdown: Shutdown) -> Self {
+        Self { node, shutdown, places: Arc::new(Semaphore::new(MAX_HELPERS)) }
+    }
+}
+
+#[tonic::async_trait]
+impl OffloadService for OffloadApi {
+    type HelpStream = UnboundedReceiverStream<Result<HelpResponse, Status>>;
+
+    async fn get_briefing(&self, _: Request<GetBriefingRequest>) -> RpcResult<GetBriefingResponse> {
+        let metadata = self.node.metadata.current();
+        if metadata.nodes.is_empty() {
+            return Err(cluster_forming().into());
+        }
+        let mut models = metadata.models.clone();
+        if let Some(default) = models.iter_mut().find(|model| model.vector_space == Some(self.node.encoder_space())) {
+            default.files = self.node.models.default_files(&self.node.config.encoder.model).await;
+        }
+        let outline = |node: &internal::Node| internal::Node {
+            node_id: node.node_id,
+            address: node.address.clone(),
+            ..internal::Node::default()
+        };
+        Ok(GetBriefingResponse { nodes: metadata.nodes.iter().map(outline).collect(), models }.into())
+    }
+
+    async fn help(&self, request: Request<Streaming<HelpRequest>>) -> RpcResult<Self::HelpStream> {
+        let full = |_| ApiError::new(Reason::Overloaded, format!("a shard node takes {MAX_HELPERS} helpers"));
+        let place = self.places.clone().try_acquire_owned().map_err(full)?;
+        let kind = request.extensions().get::<ConnectInfo>().and_then(|info| info.kind);
+        let (node, shutdown, (tasks, sent)) = (self.node.clone(), self.shutdown.clone(), mpsc::unbounded_channel());
+        tokio::spawn(async move {
+            let (Node { encoder, models, encoder_nodes, .. }, _place) = (&*node, place);
+            let may_be_shard_node = kind != Some(PeerKind::Encoder);
+            let link = Link { encoder, models, encoder_nodes, may_be_shard_node, tasks: tasks.clone() };
+            tokio::select! {
+                served = link.serve(request.into_inner()) => drop(served.map_err(|error| tasks.send(Err(error)))),
+                () = shutdown.begun() => {}
+            }
+        });
+        Ok(UnboundedReceiverStream::new(sent).into())
+    }
+}
