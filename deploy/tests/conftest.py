@@ -85,7 +85,10 @@ def is_hook(thing: dict) -> bool:
 
 
 GPU = {"shard": {"gpu": {"enabled": True, "runtimeClassName": "nvidia", "count": 2}}}
-POOL = {"encoders": {"enabled": True, "autoscaling": {"prometheus": "http://prometheus.monitoring:9090"}}}
+POOL = {
+    "encoders": {"enabled": True, "autoscaling": {"prometheus": "http://prometheus.monitoring:9090"}},
+    "monitoring": {"serviceMonitor": {"enabled": True}},
+}
 PLAIN = {"tls": {"enabled": False}, "auth": {"enabled": False}}
 EXISTING = {
     "tls": {"source": "existing", "existing": {"public": "a", "coordinator": "b", "shard": "c"}},

@@ -28,6 +28,8 @@ def test_the_pool_scales_to_zero_by_metrics_that_exist():
     scaler = one(objects, "ScaledObject", "omma-encoder")["spec"]
     assert "replicas" not in one(objects, "Deployment", scaler["scaleTargetRef"]["name"])["spec"], "an upgrade would reset it"
     assert scaler["minReplicaCount"] == 0
+    with pytest.raises(Refused, match="serviceMonitor"):
+        render({"encoders": POOL["encoders"]})
     triggers = [trigger["metadata"] for trigger in scaler["triggers"]]
     assert [(own["threshold"], own["activationThreshold"]) for own in triggers] == [("100000", "1000"), ("300", "30")]
     for name in re.findall(r"omma_\w+", str(triggers)):

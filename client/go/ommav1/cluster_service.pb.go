@@ -1319,8 +1319,10 @@ type GetClusterStatusResponse struct {
 	MovesPaused bool `protobuf:"varint,7,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`
 	// Requested number of shard groups.
 	WantedGroupCount uint32 `protobuf:"varint,8,opt,name=wanted_group_count,json=wantedGroupCount,proto3" json:"wanted_group_count,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Those that are connected to a shard node that answered.
+	EncoderNodes  []*EncoderNodeStatus `protobuf:"bytes,9,rep,name=encoder_nodes,json=encoderNodes,proto3" json:"encoder_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetClusterStatusResponse) Reset() {
@@ -1409,6 +1411,85 @@ func (x *GetClusterStatusResponse) GetWantedGroupCount() uint32 {
 	return 0
 }
 
+func (x *GetClusterStatusResponse) GetEncoderNodes() []*EncoderNodeStatus {
+	if x != nil {
+		return x.EncoderNodes
+	}
+	return nil
+}
+
+// A node that only runs models. It has no data and no vote.
+type EncoderNodeStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It gets a new one with each start.
+	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// As its operator has named it.
+	Name    string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The cluster's models on this node, ordered by name.
+	Models        []*ModelStatus `protobuf:"bytes,4,rep,name=models,proto3" json:"models,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncoderNodeStatus) Reset() {
+	*x = EncoderNodeStatus{}
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncoderNodeStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncoderNodeStatus) ProtoMessage() {}
+
+func (x *EncoderNodeStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncoderNodeStatus.ProtoReflect.Descriptor instead.
+func (*EncoderNodeStatus) Descriptor() ([]byte, []int) {
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *EncoderNodeStatus) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *EncoderNodeStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EncoderNodeStatus) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *EncoderNodeStatus) GetModels() []*ModelStatus {
+	if x != nil {
+		return x.Models
+	}
+	return nil
+}
+
 // A shard node.
 type NodeStatus struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1430,7 +1511,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1523,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[18]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1536,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{18}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeStatus) GetNodeId() uint64 {
@@ -1539,13 +1620,17 @@ type ModelStatus struct {
 	Problem string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Pictures that this node has run through it since it was loaded, for requests and for jobs.
 	ImagesEncoded uint64 `protobuf:"varint,4,opt,name=images_encoded,json=imagesEncoded,proto3" json:"images_encoded,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// What runs it: "cpu", or a GPU such as "cuda:0". Empty unless it is loaded.
+	Device string `protobuf:"bytes,5,opt,name=device,proto3" json:"device,omitempty"`
+	// The highest rate that it has kept up on this node, without decoding.
+	PicturesPerSecond float64 `protobuf:"fixed64,6,opt,name=pictures_per_second,json=picturesPerSecond,proto3" json:"pictures_per_second,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ModelStatus) Reset() {
 	*x = ModelStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1642,7 @@ func (x *ModelStatus) String() string {
 func (*ModelStatus) ProtoMessage() {}
 
 func (x *ModelStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[19]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1655,7 @@ func (x *ModelStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStatus.ProtoReflect.Descriptor instead.
 func (*ModelStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{19}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ModelStatus) GetName() string {
@@ -1601,6 +1686,20 @@ func (x *ModelStatus) GetImagesEncoded() uint64 {
 	return 0
 }
 
+func (x *ModelStatus) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *ModelStatus) GetPicturesPerSecond() float64 {
+	if x != nil {
+		return x.PicturesPerSecond
+	}
+	return 0
+}
+
 // A node's encoder.
 type EncoderStatus struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1621,7 +1720,7 @@ type EncoderStatus struct {
 
 func (x *EncoderStatus) Reset() {
 	*x = EncoderStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1732,7 @@ func (x *EncoderStatus) String() string {
 func (*EncoderStatus) ProtoMessage() {}
 
 func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[20]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1745,7 @@ func (x *EncoderStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncoderStatus.ProtoReflect.Descriptor instead.
 func (*EncoderStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{20}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EncoderStatus) GetModel() string {
@@ -1714,7 +1813,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1825,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[21]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1838,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{21}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupStatus) GetGroupId() uint32 {
@@ -1814,7 +1913,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1925,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_omma_v1_cluster_service_proto_msgTypes[22]
+	mi := &file_omma_v1_cluster_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1938,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{22}
+	return file_omma_v1_cluster_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplicaStatus) GetNodeId() uint64 {
@@ -2010,7 +2109,7 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x05total\x18\a \x01(\x04R\x05total\x123\n" +
 	"\aelapsed\x18\b \x01(\v2\x19.google.protobuf.DurationR\aelapsed\x127\n" +
 	"\tremaining\x18\t \x01(\v2\x19.google.protobuf.DurationR\tremaining\"\x19\n" +
-	"\x17GetClusterStatusRequest\"\xcc\x02\n" +
+	"\x17GetClusterStatusRequest\"\x8d\x03\n" +
 	"\x18GetClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -2020,7 +2119,13 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\fvector_space\x18\x05 \x01(\v2\x14.omma.v1.VectorSpaceR\vvectorSpace\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12!\n" +
 	"\fmoves_paused\x18\a \x01(\bR\vmovesPaused\x12,\n" +
-	"\x12wanted_group_count\x18\b \x01(\rR\x10wantedGroupCount\"\xed\x02\n" +
+	"\x12wanted_group_count\x18\b \x01(\rR\x10wantedGroupCount\x12?\n" +
+	"\rencoder_nodes\x18\t \x03(\v2\x1a.omma.v1.EncoderNodeStatusR\fencoderNodes\"\x88\x01\n" +
+	"\x11EncoderNodeStatus\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
+	"\x06models\x18\x04 \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\xed\x02\n" +
 	"\n" +
 	"NodeStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
@@ -2033,12 +2138,14 @@ const file_omma_v1_cluster_service_proto_rawDesc = "" +
 	"\x05state\x18\b \x01(\x0e2\x12.omma.v1.NodeStateR\x05state\x12#\n" +
 	"\rreplica_count\x18\t \x01(\rR\freplicaCount\x12,\n" +
 	"\x06models\x18\n" +
-	" \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"z\n" +
+	" \x03(\v2\x14.omma.v1.ModelStatusR\x06models\"\xc2\x01\n" +
 	"\vModelStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06loaded\x18\x02 \x01(\bR\x06loaded\x12\x18\n" +
 	"\aproblem\x18\x03 \x01(\tR\aproblem\x12%\n" +
-	"\x0eimages_encoded\x18\x04 \x01(\x04R\rimagesEncoded\"\xf0\x01\n" +
+	"\x0eimages_encoded\x18\x04 \x01(\x04R\rimagesEncoded\x12\x16\n" +
+	"\x06device\x18\x05 \x01(\tR\x06device\x12.\n" +
+	"\x13pictures_per_second\x18\x06 \x01(\x01R\x11picturesPerSecond\"\xf0\x01\n" +
 	"\rEncoderStatus\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x127\n" +
 	"\fvector_space\x18\x02 \x01(\v2\x14.omma.v1.VectorSpaceR\vvectorSpace\x12\x16\n" +
@@ -2134,7 +2241,7 @@ func file_omma_v1_cluster_service_proto_rawDescGZIP() []byte {
 }
 
 var file_omma_v1_cluster_service_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_omma_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_omma_v1_cluster_service_proto_goTypes = []any{
 	(SlotMovePhase)(0),               // 0: omma.v1.SlotMovePhase
 	(MoveReason)(0),                  // 1: omma.v1.MoveReason
@@ -2160,56 +2267,59 @@ var file_omma_v1_cluster_service_proto_goTypes = []any{
 	(*Move)(nil),                     // 21: omma.v1.Move
 	(*GetClusterStatusRequest)(nil),  // 22: omma.v1.GetClusterStatusRequest
 	(*GetClusterStatusResponse)(nil), // 23: omma.v1.GetClusterStatusResponse
-	(*NodeStatus)(nil),               // 24: omma.v1.NodeStatus
-	(*ModelStatus)(nil),              // 25: omma.v1.ModelStatus
-	(*EncoderStatus)(nil),            // 26: omma.v1.EncoderStatus
-	(*GroupStatus)(nil),              // 27: omma.v1.GroupStatus
-	(*ReplicaStatus)(nil),            // 28: omma.v1.ReplicaStatus
-	(*durationpb.Duration)(nil),      // 29: google.protobuf.Duration
-	(*VectorSpace)(nil),              // 30: omma.v1.VectorSpace
+	(*EncoderNodeStatus)(nil),        // 24: omma.v1.EncoderNodeStatus
+	(*NodeStatus)(nil),               // 25: omma.v1.NodeStatus
+	(*ModelStatus)(nil),              // 26: omma.v1.ModelStatus
+	(*EncoderStatus)(nil),            // 27: omma.v1.EncoderStatus
+	(*GroupStatus)(nil),              // 28: omma.v1.GroupStatus
+	(*ReplicaStatus)(nil),            // 29: omma.v1.ReplicaStatus
+	(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
+	(*VectorSpace)(nil),              // 31: omma.v1.VectorSpace
 }
 var file_omma_v1_cluster_service_proto_depIdxs = []int32{
 	21, // 0: omma.v1.ListMovesResponse.moves:type_name -> omma.v1.Move
 	20, // 1: omma.v1.ListMovesResponse.slot_moves:type_name -> omma.v1.SlotMove
 	0,  // 2: omma.v1.SlotMove.phase:type_name -> omma.v1.SlotMovePhase
-	29, // 3: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
-	29, // 4: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
+	30, // 3: omma.v1.SlotMove.elapsed:type_name -> google.protobuf.Duration
+	30, // 4: omma.v1.SlotMove.remaining:type_name -> google.protobuf.Duration
 	1,  // 5: omma.v1.Move.reason:type_name -> omma.v1.MoveReason
 	2,  // 6: omma.v1.Move.phase:type_name -> omma.v1.MovePhase
-	29, // 7: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
-	29, // 8: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
-	24, // 9: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
-	27, // 10: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
-	30, // 11: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
-	29, // 12: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
-	26, // 13: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
-	3,  // 14: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
-	25, // 15: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
-	30, // 16: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
-	28, // 17: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
-	5,  // 18: omma.v1.GroupStatus.agreement:type_name -> omma.v1.Agreement
-	4,  // 19: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
-	22, // 20: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
-	6,  // 21: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
-	8,  // 22: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
-	10, // 23: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
-	12, // 24: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
-	14, // 25: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
-	18, // 26: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
-	16, // 27: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
-	23, // 28: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
-	7,  // 29: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
-	9,  // 30: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
-	11, // 31: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
-	13, // 32: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
-	15, // 33: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
-	19, // 34: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
-	17, // 35: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
-	28, // [28:36] is the sub-list for method output_type
-	20, // [20:28] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	30, // 7: omma.v1.Move.elapsed:type_name -> google.protobuf.Duration
+	30, // 8: omma.v1.Move.remaining:type_name -> google.protobuf.Duration
+	25, // 9: omma.v1.GetClusterStatusResponse.nodes:type_name -> omma.v1.NodeStatus
+	28, // 10: omma.v1.GetClusterStatusResponse.groups:type_name -> omma.v1.GroupStatus
+	31, // 11: omma.v1.GetClusterStatusResponse.vector_space:type_name -> omma.v1.VectorSpace
+	24, // 12: omma.v1.GetClusterStatusResponse.encoder_nodes:type_name -> omma.v1.EncoderNodeStatus
+	26, // 13: omma.v1.EncoderNodeStatus.models:type_name -> omma.v1.ModelStatus
+	30, // 14: omma.v1.NodeStatus.uptime:type_name -> google.protobuf.Duration
+	27, // 15: omma.v1.NodeStatus.encoder:type_name -> omma.v1.EncoderStatus
+	3,  // 16: omma.v1.NodeStatus.state:type_name -> omma.v1.NodeState
+	26, // 17: omma.v1.NodeStatus.models:type_name -> omma.v1.ModelStatus
+	31, // 18: omma.v1.EncoderStatus.vector_space:type_name -> omma.v1.VectorSpace
+	29, // 19: omma.v1.GroupStatus.replicas:type_name -> omma.v1.ReplicaStatus
+	5,  // 20: omma.v1.GroupStatus.agreement:type_name -> omma.v1.Agreement
+	4,  // 21: omma.v1.ReplicaStatus.role:type_name -> omma.v1.ReplicaRole
+	22, // 22: omma.v1.ClusterService.GetClusterStatus:input_type -> omma.v1.GetClusterStatusRequest
+	6,  // 23: omma.v1.ClusterService.DrainNode:input_type -> omma.v1.DrainNodeRequest
+	8,  // 24: omma.v1.ClusterService.UndrainNode:input_type -> omma.v1.UndrainNodeRequest
+	10, // 25: omma.v1.ClusterService.RemoveNode:input_type -> omma.v1.RemoveNodeRequest
+	12, // 26: omma.v1.ClusterService.PauseMoves:input_type -> omma.v1.PauseMovesRequest
+	14, // 27: omma.v1.ClusterService.ResumeMoves:input_type -> omma.v1.ResumeMovesRequest
+	18, // 28: omma.v1.ClusterService.ListMoves:input_type -> omma.v1.ListMovesRequest
+	16, // 29: omma.v1.ClusterService.SetGroupCount:input_type -> omma.v1.SetGroupCountRequest
+	23, // 30: omma.v1.ClusterService.GetClusterStatus:output_type -> omma.v1.GetClusterStatusResponse
+	7,  // 31: omma.v1.ClusterService.DrainNode:output_type -> omma.v1.DrainNodeResponse
+	9,  // 32: omma.v1.ClusterService.UndrainNode:output_type -> omma.v1.UndrainNodeResponse
+	11, // 33: omma.v1.ClusterService.RemoveNode:output_type -> omma.v1.RemoveNodeResponse
+	13, // 34: omma.v1.ClusterService.PauseMoves:output_type -> omma.v1.PauseMovesResponse
+	15, // 35: omma.v1.ClusterService.ResumeMoves:output_type -> omma.v1.ResumeMovesResponse
+	19, // 36: omma.v1.ClusterService.ListMoves:output_type -> omma.v1.ListMovesResponse
+	17, // 37: omma.v1.ClusterService.SetGroupCount:output_type -> omma.v1.SetGroupCountResponse
+	30, // [30:38] is the sub-list for method output_type
+	22, // [22:30] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_omma_v1_cluster_service_proto_init() }
@@ -2224,7 +2334,7 @@ func file_omma_v1_cluster_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_omma_v1_cluster_service_proto_rawDesc), len(file_omma_v1_cluster_service_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

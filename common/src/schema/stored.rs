@@ -24,10 +24,22 @@ pub fn has_embeddings(field: &StoredField) -> bool {
     matches!(field.kind(), FieldKind::Vector | FieldKind::MultiVector)
 }
 
+/// Whether filters see a field.
+pub fn is_filterable(field: &StoredField) -> bool {
+    matches!(field.kind(), FieldKind::Attributes | FieldKind::Number | FieldKind::Keywords)
+}
+
 /// The ids of the fields that filters see.
 pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clone {
-    let is_seen = |kind| matches!(kind, FieldKind::Attributes | FieldKind::Number | FieldKind::Keywords);
-    schema.fields.iter().filter(move |(_, field)| is_seen(field.kind())).map(|(id, _)| *id)
+    schema.fields.iter().filter(|(_, field)| is_filterable(field)).map(|(id, _)| *id)
+}
+
+/// What it costs to decode and index a value of such a field: its bytes, and more for each name and each string of a list. Those are
+/// counted by the byte that begins them, so a text of line breaks costs too much.
+pub fn cost(value: &[u8]) -> usize {
+    const FIRST_FIELD: u8 = 0x0A;
+    const OF_ENTRY: usize = 32;
+    value.len() + OF_ENTRY * value.split(|byte| *byte == FIRST_FIELD).count()
 }
 
 /// Whether the value of a field is from a caller, in an image with this digest. Without a picture, all embeddings are that are

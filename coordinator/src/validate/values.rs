@@ -24,6 +24,8 @@ use crate::cluster_map::Collection;
 const MAX_BYTES: usize = 1 << 20;
 /// Largest value with attributes of Omma's own.
 const MAX_ANNOTATION_BYTES: usize = 256 << 10;
+/// Largest number or list of keywords. Each replica indexes their strings anew with each update of the image.
+const MAX_SCALAR_BYTES: usize = 1 << 10;
 /// Largest `NewImage.carry_over`: it has embeddings, and two values with such attributes.
 const MAX_CARRY_OVER_BYTES: usize = 2 << 20;
 /// The end of the year 9999, and of the range of a `Timestamp`.
@@ -126,7 +128,7 @@ fn stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) ->
         FieldKind::Vector | FieldKind::MultiVector => embeddings(path, field, value),
         FieldKind::Attributes => of_attributes(path, field, &decode_attributes(value).ok_or_else(unreadable)?, limits),
         FieldKind::Number | FieldKind::Keywords => {
-            bytes_at_most(path, value.len(), "attribute bytes", MAX_ATTRIBUTE_BYTES)?;
+            bytes_at_most(path, value.len(), "value bytes", MAX_SCALAR_BYTES)?;
             values::fits(&StoredField { kind: field.kind, ..Default::default() }, value)
                 .then_some(())
                 .ok_or_else(unreadable)

@@ -1,5 +1,8 @@
 {{- with .Values.encoders.autoscaling }}
 {{- if and $.Values.encoders.enabled .prometheus }}
+{{- if not $.Values.monitoring.serviceMonitor.enabled }}
+{{- fail "encoders.autoscaling reads the metrics that monitoring.serviceMonitor collects: enable that, too." }}
+{{- end }}
 {{- $of := printf "namespace=%q,service=%q" $.Release.Namespace (printf "%s-metrics" (include "omma.fullname" $)) }}
 # KEDA, because a HorizontalPodAutoscaler does not scale to zero.
 apiVersion: keda.sh/v1alpha1

@@ -1835,7 +1835,7 @@ pub struct StoredCollection {
     /// Size of its events, with their keys.
     #[prost(uint64, tag = "9")]
     pub event_bytes: u64,
-    /// Size of the largest attributes that one of its images has ever had here.
+    /// The highest cost (`stored::cost`) of a value that filters see which one of its images has ever had here.
     #[prost(uint64, tag = "10")]
     pub largest_attribute_bytes: u64,
 }

@@ -52,7 +52,6 @@ pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
 pub use model::integrity::{MODEL_RECORD, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
-pub use offload::KnownAnswer;
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;
 pub use picture::framing::Framing;

@@ -1,16 +1,17 @@
 //! A model in memory: its sessions for requests, those for jobs, and what embeds its texts.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
 use crate::error::{Problem, no_encoder, no_thread, unusable_model};
 use crate::inference::gpu::simulated::Simulation;
-use crate::inference::gpu::{self, Candidate, GpuTest, Guard, SharedGpu};
+use crate::inference::gpu::{self, Candidate, GpuTest, Guard, SharedGpu, WithCanary};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{Execution, LazySession, PictureSession};
 use crate::model::{Model, OnnxGraph};
+use crate::offload::KnownAnswer;
 use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::pace::Speed;
 use crate::pipeline::{Infer, Pipeline};
@@ -62,8 +63,8 @@ pub(crate) struct Loaded {
     pub for_jobs: Workers,
     pub texts: TextEncoder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
-    /// This node's embedding of the picture with which helpers are tested.
-    pub known_answer: OnceLock<Vec<f32>>,
+    pub known_answer: KnownAnswer,
+    pub speed_on_cpu: Speed,
 }
 
 impl LoadedModel {
@@ -120,12 +121,12 @@ impl LoadedModel {
         report(&info, config.device, device)?;
         let (preprocessing, shared_cores) = (model.preprocessing.clone(), gpu.is_err());
         let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
-        let speed = match &mut gpu {
-            Ok((session, test)) => Speed::of(session.as_mut(), preprocessing.bytes(), test.batch, 1).ok(),
-            Err(_) => None,
-        };
-        let speed = speed.map_or_else(|| Speed::of(&mut first, preprocessing.bytes(), 1, workers), Ok);
-        let (speed, dimension) = (speed.map_err(|problem| unusable_model(&model.name, problem))?, dimension as usize);
+        let tried = KnownAnswer::of(&mut first, &preprocessing).map_err(|problem| unusable_model(&model.name, problem));
+        let (known_answer, latency) = tried.map(|(known, took)| (known, took.as_secs_f64()))?;
+        let speed_on_cpu = Speed { latency, interval: latency / workers as f64 };
+        let on_gpu =
+            gpu.as_mut().ok().and_then(|(gpu, test)| Speed::of(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
+        let (speed, dimension) = (on_gpu.unwrap_or(speed_on_cpu), dimension as usize);
         let setup = ModelSetup { preprocessing, dimension, max_batch, shared_cores, threads, speed };
         let model = Arc::new(model);
         let lazy = |how| Box::new(LazySession { runtime: runtime.clone(), model: model.clone(), how, open: None }) as _;
@@ -148,7 +149,7 @@ impl LoadedModel {
         let for_requests = Workers::start(requests, setup.clone(), of_requests)?;
         let for_jobs = Workers::start(jobs, setup, of_jobs)?;
         Ok(Self(
-            Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu, known_answer: OnceLock::new() }),
+            Arc::new(Loaded { info, model, for_requests, for_jobs, texts, gpu, known_answer, speed_on_cpu }),
             Framing::Published,
         ))
     }
@@ -249,10 +250,12 @@ fn open_gpu(
     }
     let open = |device, precision| -> Result<Box<dyn Infer>, Problem> {
         let open = |device, precision| PictureSession::open(runtime, model, Execution { device, precision, ..how });
-        match Simulation::of_this_process().filter(|_| device != Device::Cpu) {
-            Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?)),
-            None => Ok(Box::new(open(device, precision)?)),
-        }
+        let session: Box<dyn Infer> = match Simulation::of_this_process() {
+            _ if device == Device::Cpu => return Ok(Box::new(open(device, precision)?)),
+            Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?))?,
+            None => Box::new(open(device, precision)?),
+        };
+        Ok(Box::new(WithCanary::new(session, shape, max_batch == 1)))
     };
     let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), how.precision)?;
     Candidate { open: &open, precisions, shape, max_batch }.open_on(how.device)

@@ -1,12 +1,16 @@
 //! Lets other nodes run a model on this node's decoded pictures, and runs it on theirs.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
+use crate::error::Problem;
 use crate::inference::gpu::{cosine, sample};
+use crate::picture::preprocess::Preprocessing;
+use crate::pipeline::Infer;
 use crate::pipeline::model_queue::ModelQueue;
 use crate::{Encoder, Flow, Framing, Helper, Inference, Load, LoadedModel, Loan};
 
@@ -14,26 +18,42 @@ use crate::{Encoder, Flow, Framing, Helper, Inference, Load, LoadedModel, Loan};
 const MIN_AGREEMENT: f32 = 0.95;
 
 /// A picture, and the embedding that a helper must make of it.
-pub struct KnownAnswer {
-    /// What the helper is to do.
-    pub inference: Inference,
+pub(crate) struct KnownAnswer {
+    pixels: Bytes,
     embedding: Vec<f32>,
 }
 
 impl KnownAnswer {
-    /// Checks a helper's `embedding`.
-    ///
-    /// # Errors
-    /// With its cosine to the right one.
-    pub fn check(&self, embedding: Vec<f32>) -> Result<(), f32> {
-        let agreement = cosine(embedding, self.embedding.clone());
-        if agreement >= MIN_AGREEMENT { Ok(()) } else { Err(agreement) }
+    /// Also returns how long the `session` has taken. Blocks.
+    pub(crate) fn of(session: &mut dyn Infer, steps: &Preprocessing) -> Result<(Self, Duration), Problem> {
+        let (width, height) = steps.output().unwrap_or_default();
+        let planes = Vec::from_iter(sample([3, height as usize, width as usize], 1));
+        let byte = |at: usize| (128.0 + 100.0 * planes[at % 3 * (planes.len() / 3) + at / 3]) as u8;
+        let (pixels, mut numbers) = (Bytes::from_iter((0..planes.len()).map(byte)), Vec::new());
+        steps.normalise(&pixels, &mut numbers);
+        let begun = Instant::now();
+        Ok((Self { pixels, embedding: session.run(&numbers, 1)?.pop().unwrap_or_default() }, begun.elapsed()))
     }
 }
 
 impl LoadedModel {
     fn queue(&self, is_of_job: bool) -> &Arc<ModelQueue> {
         if is_of_job { &self.0.for_jobs.queue } else { &self.0.for_requests.queue }
+    }
+
+    /// A test for a helper.
+    pub fn test_picture(&self, deadline: Deadline) -> Inference {
+        let pixels = self.0.known_answer.pixels.clone();
+        Inference { pixels, flow: Flow::COMMON, is_of_job: false, is_last_view: true, deadline }
+    }
+
+    /// Checks a helper's `embedding` of the [`LoadedModel::test_picture`].
+    ///
+    /// # Errors
+    /// With its cosine to the right one.
+    pub fn check_test(&self, embedding: Vec<f32>) -> Result<(), f32> {
+        let agreement = cosine(embedding, self.0.known_answer.embedding.clone());
+        if agreement >= MIN_AGREEMENT { Ok(()) } else { Err(agreement) }
     }
 
     /// Lets `send` have those pictures of jobs, or of requests, that a node with this `load` would finish first. It must not block.
@@ -53,7 +73,10 @@ impl LoadedModel {
 
     /// The highest rate that it has kept up on this node, without decoding. A model that crops needs two runs to see a whole picture.
     pub fn pictures_per_second(&self) -> f64 {
-        let interval = self.queue(false).best_speed().interval.min(self.queue(true).best_speed().interval);
+        let interval = match self.gpu_failure() {
+            None => self.queue(false).best_speed().interval.min(self.queue(true).best_speed().interval),
+            Some(_) => self.0.speed_on_cpu.interval,
+        };
         (interval * Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len() as f64).max(1e-6).recip()
     }
 
@@ -72,25 +95,5 @@ impl Encoder {
         let (pipeline, queue) =
             (if inference.is_of_job { &self.0.jobs } else { &self.0.requests }, model.queue(inference.is_of_job));
         pipeline.infer(inference, queue).await
-    }
-
-    /// A test for helpers of `model`. The first call runs the model.
-    ///
-    /// # Errors
-    /// As [`Encoder::encode`].
-    pub async fn known_answer(&self, model: &LoadedModel, deadline: Deadline) -> Result<KnownAnswer, ApiError> {
-        let (width, height) = model.0.model.preprocessing.output().unwrap_or_default();
-        let planes = Vec::from_iter(sample([3, height as usize, width as usize], 1));
-        let byte = |at: usize| (128.0 + 100.0 * planes[at % 3 * (planes.len() / 3) + at / 3]) as u8;
-        let pixels = Bytes::from_iter((0..planes.len()).map(byte));
-        let inference = Inference { pixels, flow: Flow::COMMON, is_of_job: false, is_last_view: true, deadline };
-        let embedding = match model.0.known_answer.get() {
-            Some(known) => known,
-            None => {
-                let own = self.infer(Inference { is_last_view: false, ..inference.clone() }, model).await?;
-                model.0.known_answer.get_or_init(|| own)
-            }
-        };
-        Ok(KnownAnswer { inference, embedding: embedding.clone() })
     }
 }

@@ -34,7 +34,7 @@ impl Space {
         let keeps_reserve = self.is_scarce() && tenants.len() > 1;
         let overdraft = |(tenant, used_bytes): (&str, u64)| {
             let quota = self.quota_mib.filter(|mib| used_bytes >> 20 >= *mib).map(Limit::QuotaMib);
-            let is_large = keeps_reserve && used_bytes > self.free / SHARE_OF_RESERVE;
+            let is_large = keeps_reserve && used_bytes > (self.free / SHARE_OF_RESERVE).max(1 << 20);
             let limit = quota.or(is_large.then_some(Limit::ReservePercent(self.reserve_percent)))?;
             Some((tenant.to_owned(), Overdraft { of_memory: self.is_memory, used_bytes, limit: Some(limit) }))
         };

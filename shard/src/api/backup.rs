@@ -5,14 +5,14 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
     BeginGroupBackupRequest, BeginGroupBackupResponse, GroupRequestHeader, ImportRecordsRequest, ImportRecordsResponse,
-    PutMode, PutRecord, ReadGroupBackupRequest, ReadGroupBackupResponse,
+    PutMode, PutRecord, PutRecords, ReadGroupBackupRequest, ReadGroupBackupResponse,
 };
 
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
 use crate::images::command::RECORDS_PER_COMMAND;
-use crate::node::blocking;
 use crate::node::propose::{command_for, put_of};
+use crate::node::{blocking, split};
 
 /// Approximate bytes of records in one answer: far below the largest message, so that even one large record fits.
 const PAGE_BYTES: usize = 4 << 20;
@@ -62,9 +62,15 @@ impl ShardApi {
             return Err(ApiError::field("records", format!("must have at most {RECORDS_PER_COMMAND} entries")));
         }
         let restored = |record| PutRecord { mode: PutMode::Restore.into(), ..record };
-        let put = put_of(&header, request.records.into_iter().map(restored).collect());
-        let command = command_for(&header, &request.request_id, Command::Put(put));
-        let (_, applied_index) = shard.propose_command(command, deadline).await?;
+        let (mut rest, empty) =
+            (Vec::from_iter(request.records.into_iter().map(restored)), put_of(&header, Vec::new()));
+        let mut applied_index = 0;
+        for length in shard.command_lengths(header.collection_uid, split::images_of(&empty, &rest)).await? {
+            let put =
+                PutRecords { records: rest.drain(..length).collect(), is_partial: !rest.is_empty(), ..empty.clone() };
+            let command = command_for(&header, &request.request_id, Command::Put(put));
+            (_, applied_index) = shard.propose_command(command, deadline).await?;
+        }
         Ok(ImportRecordsResponse { applied_index })
     }
 }

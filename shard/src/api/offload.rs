@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use futures::StreamExt;
+use futures::stream::{BoxStream, poll_fn};
 use omma_common::error::{ApiError, Reason};
 use omma_common::serve::ConnectInfo;
 use omma_common::shutdown::Shutdown;
 use omma_common::tls::PeerKind;
 use omma_proto::internal::v1::offload_service_server::OffloadService;
 use omma_proto::internal::v1::{self as internal, GetBriefingRequest, GetBriefingResponse, HelpRequest, HelpResponse};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
-use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use super::errors::cluster_forming;
@@ -19,6 +21,8 @@ use crate::offload::link::Link;
 
 /// Most helpers of one node.
 const MAX_HELPERS: usize = 512;
+/// Most pictures that wait to be sent to one.
+const MAX_UNSENT: usize = 512;
 /// Largest message of a helper: an embedding, or the state of all its models.
 pub(super) const MAX_HELPER_BYTES: usize = 64 << 10;
 
@@ -36,7 +40,7 @@ impl OffloadApi {
 
 #[tonic::async_trait]
 impl OffloadService for OffloadApi {
-    type HelpStream = UnboundedReceiverStream<Result<HelpResponse, Status>>;
+    type HelpStream = BoxStream<'static, Result<HelpResponse, Status>>;
 
     async fn get_briefing(&self, _: Request<GetBriefingRequest>) -> RpcResult<GetBriefingResponse> {
         let metadata = self.node.metadata.current();
@@ -59,16 +63,20 @@ impl OffloadService for OffloadApi {
         let full = |_| ApiError::new(Reason::Overloaded, format!("a shard node takes {MAX_HELPERS} helpers"));
         let place = self.places.clone().try_acquire_owned().map_err(full)?;
         let kind = request.extensions().get::<ConnectInfo>().and_then(|info| info.kind);
-        let (node, shutdown, (tasks, sent)) = (self.node.clone(), self.shutdown.clone(), mpsc::unbounded_channel());
+        let (node, shutdown, (tasks, unsent)) = (self.node.clone(), self.shutdown.clone(), mpsc::channel(MAX_UNSENT));
+        let unsent = Arc::new(Mutex::new(unsent));
+        let to_send = unsent.clone();
         tokio::spawn(async move {
-            let (Node { encoder, models, encoder_nodes, .. }, _place) = (&*node, place);
-            let may_be_shard_node = kind != Some(PeerKind::Encoder);
-            let link = Link { encoder, models, encoder_nodes, may_be_shard_node, tasks: tasks.clone() };
-            tokio::select! {
-                served = link.serve(request.into_inner()) => drop(served.map_err(|error| tasks.send(Err(error)))),
-                () = shutdown.begun() => {}
-            }
+            let (Node { models, encoder_nodes, .. }, may_be_shard_node) = (&*node, kind != Some(PeerKind::Encoder));
+            let link = Link { models, encoder_nodes, may_be_shard_node, tasks: tasks.clone() };
+            let served = tokio::select! {
+                served = link.serve(request.into_inner()) => served,
+                () = shutdown.begun() => Ok(()),
+            };
+            // A helper that does not read would keep them for as long as its connection.
+            while unsent.lock().try_recv().is_ok() {}
+            drop((served.map_err(|error| tasks.try_send(Err(error)).is_ok()), place));
         });
-        Ok(UnboundedReceiverStream::new(sent).into())
+        Ok(poll_fn(move |context| to_send.lock().poll_recv(context)).boxed().into())
     }
 }

@@ -27,7 +27,7 @@ mod replica_safety;
 mod retry_window;
 mod schemas;
 mod slots;
-mod split;
+pub(crate) mod split;
 mod stores;
 mod subscriptions;
 mod tenants;

@@ -110,7 +110,14 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<Option<(ImageOutcome, u64)>, ApiError> {
         let (uid, bytes) = (command.collection_uid, command.encode_to_vec());
-        let cost = write_cost::of(command.command.as_ref(), bytes.len(), self.state.mean_bytes(uid));
+        // Many small images lower the mean.
+        let (mean, largest) = (self.state.mean_bytes(uid), self.state.largest_bytes(uid));
+        let mut cost =
+            write_cost::of(command.command.as_ref(), bytes.len(), (mean.0.max(largest), mean.1.max(largest)));
+        // Applying it reads all earlier outcomes of its request.
+        if self.state.knows_request(&command)? {
+            cost = cost.max(write_cost::BUDGET as usize / 2);
+        }
         let stores = matches!(&command.command, Some(Command::Put(put)) if put.records.iter().any(is_sent_image));
         drop(command);
         let turn = self.write_budgets.acquire(self.accounts.client_of(uid), cost);

@@ -47,7 +47,7 @@ impl Node {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let (mut rest, mut outcome, mut index) = (std::mem::take(&mut put.command.records), ImageOutcome::default(), 0);
-        for length in shard.command_lengths(put.header.collection_uid, rest.iter().map(|record| &record.id)).await? {
+        for length in shard.command_lengths(put.header.collection_uid, split::images_of(&put.command, &rest)).await? {
             let mut part = put.clone();
             part.command.records = rest.drain(..length).collect();
             part.command.is_partial |= !rest.is_empty();

@@ -3,14 +3,15 @@
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE};
+use omma_common::schema::stored;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome};
+use omma_proto::internal::v1::{DeleteRecords, ImageCommand, ImageOutcome, PutRecord, PutRecords};
 
 use super::{LocalReplica, blocking};
 use crate::group::state_machine::StateError;
+use crate::images::schema_of;
 
-/// About the most bytes of stored attributes that one command changes.
+/// About the highest [`stored::cost`] of the attributes that one command changes.
 const MAX_BYTES: usize = 2 << 20;
 
 /// The lengths of the runs of `sizes` that have at most [`MAX_BYTES`], or one entry. There is at least one.
@@ -27,6 +28,15 @@ fn runs(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
     lengths
 }
 
+/// The images of a put, for [`LocalReplica::command_lengths`].
+pub(crate) fn images_of(put: &PutRecords, records: &[PutRecord]) -> Vec<(String, usize)> {
+    let fields = Vec::from_iter(put.schema.iter().flat_map(stored::filterable));
+    let sent = |record: &PutRecord| {
+        fields.iter().filter_map(|id| record.values.get(id)).map(|value| stored::cost(value)).sum()
+    };
+    records.iter().map(|record| (record.id.clone(), sent(record))).collect()
+}
+
 /// Adds the outcome of a request's next command to that of its earlier ones.
 pub(super) fn join(all: &mut ImageOutcome, next: ImageOutcome) {
     all.effects.extend(next.effects);
@@ -37,25 +47,26 @@ pub(super) fn join(all: &mut ImageOutcome, next: ImageOutcome) {
 }
 
 impl LocalReplica {
-    /// How many of the images with these `ids` each command is to have. In most collections that is known without a read.
-    pub(super) async fn command_lengths(
+    /// How many `images` each command is to have. Each has its id, and the cost of its new values. In most collections that is known without a read.
+    pub(crate) async fn command_lengths(
         &self,
         uid: u64,
-        ids: impl ExactSizeIterator<Item = &String>,
+        images: Vec<(String, usize)>,
     ) -> Result<Vec<usize>, StateError> {
-        let largest = self.state.collection(uid).map_or(0, |stored| stored.largest_attribute_bytes as usize);
-        if largest * ids.len() <= MAX_BYTES {
-            return Ok(vec![ids.len()]);
+        let largest = self.state.largest_bytes(uid);
+        if images.iter().map(|(_, sent)| largest + sent).sum::<usize>() <= MAX_BYTES {
+            return Ok(vec![images.len()]);
         }
-        let (state, ids) = (self.state.clone(), Vec::from_iter(ids.cloned()));
+        let state = self.state.clone();
         let _turn = self.measurements.acquire(self.accounts.client_of(uid), 1).await;
         blocking(move || {
             let snapshot = state.snapshot_of(uid)?;
-            let size = |id: &String| {
-                let stored = snapshot.document(id, [ATTRIBUTES, FILE])?.unwrap_or_default();
-                Ok(stored.values.values().map(|value| value.len()).sum())
+            let size = |(id, sent): &(String, usize)| {
+                let old = snapshot.document(id, stored::filterable(schema_of(snapshot.collection())))?;
+                Ok(old.iter().flat_map(|old| old.values.values()).map(|value| stored::cost(value)).sum::<usize>()
+                    + sent)
             };
-            ids.iter().map(size).collect::<Result<Vec<usize>, _>>().map(runs)
+            images.iter().map(size).collect::<Result<Vec<usize>, _>>().map(runs)
         })
         .await
     }
@@ -68,7 +79,8 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let (mut outcome, mut index) = (ImageOutcome::default(), 0);
-        for length in self.command_lengths(request.collection_uid, delete.ids.iter()).await? {
+        let images = Vec::from_iter(delete.ids.iter().map(|id| (id.clone(), 0)));
+        for length in self.command_lengths(request.collection_uid, images).await? {
             let part = DeleteRecords {
                 ids: delete.ids.drain(..length).collect(),
                 versions: delete.versions.drain(..length.min(delete.versions.len())).collect(),

@@ -3,19 +3,16 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
 use omma_common::vector;
-use omma_encoder::{Encoder, Helper, KnownAnswer, LoadedModel, Loan};
+use omma_encoder::{Helper, LoadedModel, Loan};
 use omma_proto::internal::v1::help_request::Message;
 use omma_proto::internal::v1::{HelpRequest, HelpResponse, HelperAnswer, HelperModel, HelperReport};
 use omma_proto::v1::EncoderNodeStatus;
 use parking_lot::Mutex;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{Sender, UnboundedSender, unbounded_channel};
 use tokio::time::{MissedTickBehavior, sleep_until};
 use tonic::{Status, Streaming};
 
@@ -28,7 +25,7 @@ const TICK: Duration = Duration::from_millis(50);
 const MAX_SILENCE: Duration = Duration::from_secs(10);
 /// Time limit for a test picture. A GPU may have to compile its kernels.
 const TEST_TIME: Duration = Duration::from_secs(60);
-/// The call ends if the helper leaves more pictures unanswered. Until they are sent, they take memory here.
+/// The call ends if the helper leaves more pictures unanswered.
 const MAX_UNANSWERED: usize = 2048;
 
 /// The encoder nodes that are connected, by the random ids of their calls.
@@ -39,12 +36,12 @@ type Lent = (Loan, String);
 
 /// What a call needs of its node.
 pub(crate) struct Link<'a> {
-    pub(crate) encoder: &'a Encoder,
     pub(crate) models: &'a Models,
     pub(crate) encoder_nodes: &'a EncoderNodes,
     /// The caller's certificate does not say otherwise.
     pub(crate) may_be_shard_node: bool,
-    pub(crate) tasks: UnboundedSender<Result<HelpResponse, Status>>,
+    /// If it is full, the helper does not read, and the call ends.
+    pub(crate) tasks: Sender<Result<HelpResponse, Status>>,
 }
 
 /// What the helper may do with a model.
@@ -58,7 +55,7 @@ enum Standing {
 enum Task {
     Picture(Loan),
     /// With the id of the vector space.
-    Test(KnownAnswer, String),
+    Test(String),
     /// Another node has got it.
     Overdue,
 }
@@ -71,18 +68,16 @@ struct Call<'a> {
     unanswered: HashMap<u64, Task>,
     last_task_id: u64,
     lend: UnboundedSender<Lent>,
-    /// This node's own answers to tests.
-    preparing: FuturesUnordered<BoxFuture<'a, (Result<KnownAnswer, ApiError>, String)>>,
 }
 
 impl Link<'_> {
     /// Serves a helper until it leaves or fails.
     pub(crate) async fn serve(self, mut messages: Streaming<HelpRequest>) -> Result<(), Status> {
-        let ((lend, mut lent), (standings, unanswered, preparing)) = (unbounded_channel(), Default::default());
-        let mut call = Call { link: self, id: rand::random(), standings, unanswered, last_task_id: 0, lend, preparing };
+        let ((lend, mut lent), (standings, unanswered)) = (unbounded_channel(), Default::default());
+        let mut call = Call { link: self, id: rand::random(), standings, unanswered, last_task_id: 0, lend };
         let (mut ticks, mut heard_at) = (tokio::time::interval(TICK), Instant::now());
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while call.unanswered.len() <= MAX_UNANSWERED {
+        while call.unanswered.len() <= MAX_UNANSWERED && call.link.tasks.capacity() > 0 {
             tokio::select! {
                 message = messages.message() => {
                     heard_at = Instant::now();
@@ -96,7 +91,6 @@ impl Link<'_> {
                 Some((loan, space_id)) = lent.recv() => {
                     call.send(task_message(loan.inference.clone(), space_id), Task::Picture(loan));
                 }
-                Some((known, space_id)) = call.preparing.next() => call.test(known, space_id),
                 _ = ticks.tick(), if !call.unanswered.is_empty() => call.take_back_overdue(),
                 () = sleep_until((heard_at + MAX_SILENCE).into()) => break,
             }
@@ -107,7 +101,7 @@ impl Link<'_> {
 
 impl Call<'_> {
     fn note(&mut self, HelperReport { node, mut models }: HelperReport) {
-        let (node, encoder, own) = (node.unwrap_or_default(), self.link.encoder, self.link.models);
+        let (node, own) = (node.unwrap_or_default(), self.link.models);
         let is_shard_node = self.link.may_be_shard_node && node.name.is_empty();
         if !is_shard_node && self.link.encoder_nodes.lock().insert(self.id, node.clone()).is_none() {
             tracing::info!(name = ?node.name, "an encoder node has joined");
@@ -121,10 +115,8 @@ impl Call<'_> {
             let standing = match before.remove(&space_id) {
                 Some(Standing::InTest) => Standing::InTest,
                 None if !is_shard_node => {
-                    let space_id = space_id.clone();
-                    let known =
-                        async move { (encoder.known_answer(&model, Deadline::after(TEST_TIME)).await, space_id) };
-                    self.preparing.push(known.boxed());
+                    let test = task_message(model.test_picture(Deadline::after(TEST_TIME)), space_id.clone());
+                    self.send(test, Task::Test(space_id.clone()));
                     Standing::InTest
                 }
                 known => Standing::Helps(self.helpers(known, &model, &offer)),
@@ -147,17 +139,11 @@ impl Call<'_> {
         helpers
     }
 
-    /// If this node has no answer itself, the next report begins another test.
-    fn test(&mut self, known: Result<KnownAnswer, ApiError>, space_id: String) {
-        let Ok(known) = known else { return drop(self.standings.remove(&space_id)) };
-        self.send(task_message(known.inference.clone(), space_id.clone()), Task::Test(known, space_id));
-    }
-
     fn send(&mut self, message: HelpResponse, task: Task) {
         self.last_task_id += 1;
         self.unanswered.insert(self.last_task_id, task);
-        // It fails if the helper has gone, and then its messages end, too.
-        let _ = self.link.tasks.send(Ok(HelpResponse { task_id: self.last_task_id, ..message }));
+        // If it fails, the call is about to end.
+        let _ = self.link.tasks.try_send(Ok(HelpResponse { task_id: self.last_task_id, ..message }));
     }
 
     fn receive(
@@ -170,11 +156,12 @@ impl Call<'_> {
                 loan.finish(embedding, Duration::from_micros(held_micros.into()), ahead as usize);
             }
             (Some(Task::Picture(loan)), None) => loan.take_back(),
-            (Some(Task::Test(known, space_id)), Some(embedding)) => {
-                known.check(embedding).map_err(|cosine| self.failed_test(cosine))?;
+            (Some(Task::Test(space_id)), Some(embedding)) if let Some(model) = self.link.models.get(&space_id) => {
+                model.check_test(embedding).map_err(|cosine| self.failed_test(cosine))?;
                 self.standings.insert(space_id, Standing::Passed);
             }
-            (Some(Task::Test(_, space_id)), None) => drop(self.standings.remove(&space_id)),
+            // The next report begins another test.
+            (Some(Task::Test(space_id)), _) => drop(self.standings.remove(&space_id)),
             (Some(Task::Overdue) | None, _) => {}
         }
         Ok(())

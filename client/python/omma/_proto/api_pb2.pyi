@@ -1774,7 +1774,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetClusterStatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "wanted_group_count")
+    __slots__ = ("cluster_id", "epoch", "nodes", "groups", "vector_space", "version", "moves_paused", "wanted_group_count", "encoder_nodes")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -1783,6 +1783,7 @@ class GetClusterStatusResponse(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     MOVES_PAUSED_FIELD_NUMBER: _ClassVar[int]
     WANTED_GROUP_COUNT_FIELD_NUMBER: _ClassVar[int]
+    ENCODER_NODES_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     epoch: int
     nodes: _containers.RepeatedCompositeFieldContainer[NodeStatus]
@@ -1791,7 +1792,20 @@ class GetClusterStatusResponse(_message.Message):
     version: str
     moves_paused: bool
     wanted_group_count: int
-    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., wanted_group_count: _Optional[int] = ...) -> None: ...
+    encoder_nodes: _containers.RepeatedCompositeFieldContainer[EncoderNodeStatus]
+    def __init__(self, cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., nodes: _Optional[_Iterable[_Union[NodeStatus, _Mapping]]] = ..., groups: _Optional[_Iterable[_Union[GroupStatus, _Mapping]]] = ..., vector_space: _Optional[_Union[VectorSpace, _Mapping]] = ..., version: _Optional[str] = ..., moves_paused: bool = ..., wanted_group_count: _Optional[int] = ..., encoder_nodes: _Optional[_Iterable[_Union[EncoderNodeStatus, _Mapping]]] = ...) -> None: ...
+
+class EncoderNodeStatus(_message.Message):
+    __slots__ = ("node_id", "name", "version", "models")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    MODELS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    name: str
+    version: str
+    models: _containers.RepeatedCompositeFieldContainer[ModelStatus]
+    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., version: _Optional[str] = ..., models: _Optional[_Iterable[_Union[ModelStatus, _Mapping]]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("node_id", "address", "reachable", "version", "uptime", "encoder", "zone", "state", "replica_count", "models")
@@ -1818,16 +1832,20 @@ class NodeStatus(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., address: _Optional[str] = ..., reachable: bool = ..., version: _Optional[str] = ..., uptime: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., encoder: _Optional[_Union[EncoderStatus, _Mapping]] = ..., zone: _Optional[str] = ..., state: _Optional[_Union[NodeState, str]] = ..., replica_count: _Optional[int] = ..., models: _Optional[_Iterable[_Union[ModelStatus, _Mapping]]] = ...) -> None: ...
 
 class ModelStatus(_message.Message):
-    __slots__ = ("name", "loaded", "problem", "images_encoded")
+    __slots__ = ("name", "loaded", "problem", "images_encoded", "device", "pictures_per_second")
     NAME_FIELD_NUMBER: _ClassVar[int]
     LOADED_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     IMAGES_ENCODED_FIELD_NUMBER: _ClassVar[int]
+    DEVICE_FIELD_NUMBER: _ClassVar[int]
+    PICTURES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     name: str
     loaded: bool
     problem: str
     images_encoded: int
-    def __init__(self, name: _Optional[str] = ..., loaded: bool = ..., problem: _Optional[str] = ..., images_encoded: _Optional[int] = ...) -> None: ...
+    device: str
+    pictures_per_second: float
+    def __init__(self, name: _Optional[str] = ..., loaded: bool = ..., problem: _Optional[str] = ..., images_encoded: _Optional[int] = ..., device: _Optional[str] = ..., pictures_per_second: _Optional[float] = ...) -> None: ...
 
 class EncoderStatus(_message.Message):
     __slots__ = ("model", "vector_space", "device", "runtime", "images_encoded", "batches", "text_tower")

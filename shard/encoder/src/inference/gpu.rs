@@ -1,10 +1,12 @@
 //! Chooses a GPU for a model's pictures, if there is one that gives the CPU's embeddings. `guard` then runs its batches.
 
+mod canary;
 mod guard;
 pub(crate) mod simulated;
 
 use omma_common::vector::normalise;
 
+pub(crate) use self::canary::WithCanary;
 pub(crate) use self::guard::{Guard, SharedGpu};
 use super::device::Device;
 use crate::error::Problem;
@@ -51,7 +53,7 @@ pub(crate) fn precisions(is_built: bool, asked: Option<Precision>) -> Result<Vec
 impl Candidate<'_> {
     /// A session on `gpu` that has passed the test, or why there is none. Blocks.
     pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuTest), Problem> {
-        let (mut expected, mut failure) = (Vec::new(), "there is no precision to try".into());
+        let (mut expected, mut failure) = (Vec::new(), Problem::from("there is no precision to try"));
         for precision in self.precisions.iter().copied() {
             let tested = (self.open)(gpu, precision).and_then(|mut session| {
                 if expected.is_empty() {
@@ -60,7 +62,12 @@ impl Candidate<'_> {
                 Ok((self.test(session.as_mut(), &expected)?, session))
             });
             match tested {
-                Ok(((agreement, batch), session)) => return Ok((session, GpuTest { precision, agreement, batch })),
+                Ok(((agreement, batch), session)) => {
+                    if Some(&precision) != self.precisions.first() {
+                        tracing::warn!(problem = %failure, "the GPU computes in 32 bits, which is slower: 16 have failed");
+                    }
+                    return Ok((session, GpuTest { precision, agreement, batch }));
+                }
                 Err(problem) => failure = problem,
             }
         }

@@ -20,14 +20,14 @@ pub struct Speed {
 }
 
 impl Speed {
-    /// Times a lone picture of so many `numbers`, and a `batch`, on one of so many `parallel` sessions. Blocks.
-    pub(crate) fn of(session: &mut dyn Infer, numbers: usize, batch: usize, parallel: usize) -> Result<Self, Problem> {
+    /// Times a lone picture of so many `numbers`, and a `batch`. Blocks.
+    pub(crate) fn of(session: &mut dyn Infer, numbers: usize, batch: usize) -> Result<Self, Problem> {
         let mut time = |batch: usize| {
             let (pictures, begun) = (vec![0.0; batch * numbers], Instant::now());
             session.run(&pictures, batch).map(|_| begun.elapsed().as_secs_f64())
         };
         let latency = time(1)?;
-        Ok(Self { latency, interval: if batch > 1 { time(batch)? } else { latency } / (batch * parallel) as f64 })
+        Ok(Self { latency, interval: if batch > 1 { time(batch)? } else { latency } / batch as f64 })
     }
 }
 

@@ -80,6 +80,7 @@ impl<'a> PendingChanges<'a> {
         let is_partial = matches!(&operation, Command::Put(put) if put.is_partial)
             || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
+        let named = retry::ids(&operation, !stored.is_empty());
         let remaining = retry::remaining(operation, &known);
         let duplicates = retry::duplicates(&stored, remaining.as_ref());
         let outcome = match remaining {
@@ -88,6 +89,10 @@ impl<'a> PendingChanges<'a> {
         };
         let mut outcome = ImageOutcome { duplicates, ..retry::merge_outcomes(outcome, &known, is_delete) };
         outcome.remarks.extend(retry::remarks(&stored));
+        if let Some(named) = named {
+            outcome.remarks.retain(|id, _| named.contains(id));
+            outcome.duplicates.retain(|of| named.contains(&of.id));
+        }
         if is_delete && request_scope != 0 {
             outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
         }

@@ -3,7 +3,7 @@
 //! A retry is usually the same command. After slots have moved, the coordinator may split the request in another way. Then
 //! each image is looked up separately.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -12,7 +12,11 @@ use omma_proto::internal::v1::{ImageOutcome, ImageRefusal, RecordRemark, StoredO
 use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
-use super::command::{decode_outcome, refused};
+use super::command::{RECORDS_PER_COMMAND, decode_outcome, refused};
+
+/// With so many outcomes, or images in them, a request gets no further images. Some images are in the outcomes of several tries.
+const MAX_OUTCOMES: usize = 1024;
+const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
 
 /// The effect on one image: a put's effect, or whether a delete found it.
 pub(in crate::images) type Effect = i32;
@@ -36,7 +40,9 @@ pub(super) fn look_up(
         return ControlFlow::Break(whole.outcome.clone());
     }
     let found = known_effects(stored, parts);
-    let is_open = stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
+    // Otherwise a client could go on adding images under one id for ever.
+    let has_room = stored.len() < MAX_OUTCOMES && stored.iter().map(|one| one.parts.len()).sum::<usize>() <= MAX_PARTS;
+    let is_open = has_room && stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
     let is_explained = |part: &u64, effect: &Option<Effect>| effect.is_some() || is_open || may_be_new(*part);
     let explained = parts.iter().zip(&found).all(|(part, effect)| is_explained(part, effect));
     match explained && !parts.is_empty() {
@@ -69,6 +75,12 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], now: Option<&Comma
 /// The remarks of the `stored` outcomes, by the ids of their images.
 pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordRemark> {
     stored.iter().flat_map(|one| decode_outcome(&one.outcome).remarks).collect()
+}
+
+/// If the request `is_known`: the images of which the outcome of this command may tell. It must not repeat all earlier ones.
+pub(super) fn ids(command: &Command, is_known: bool) -> Option<HashSet<String>> {
+    let records = if let Command::Put(put) = command { &put.records[..] } else { &[] };
+    is_known.then(|| records.iter().map(|record| record.id.clone()).collect())
 }
 
 /// The parts of a request, and the effect on each.
@@ -167,6 +179,14 @@ mod tests {
         assert_eq!(look(&both, 3, &[5, 102]), Continue(vec![Some(Created as i32), None]), "102 came later");
         assert_eq!(look(&both, 3, &[5, 7]), id_reused(), "7 was always here");
         assert_eq!(look(&both, 3, &[7]), id_reused());
+    }
+
+    #[test]
+    fn a_partial_request_does_not_grow_for_ever() {
+        let partial = |parts: Vec<u64>| StoredOutcome { is_partial: true, parts, ..StoredOutcome::default() };
+        assert_eq!(look(&[partial(vec![5])], 2, &[7]), Continue(vec![None]));
+        assert_eq!(look(&vec![partial(vec![5]); MAX_OUTCOMES], 2, &[7]), id_reused());
+        assert_eq!(look(&[partial(vec![5; MAX_PARTS + 1])], 2, &[7]), id_reused());
     }
 
     #[test]

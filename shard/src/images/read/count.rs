@@ -99,6 +99,11 @@ impl ImageState {
         (stored.totals.get(&ATTRIBUTES).map_or(0, mean), stored.totals.values().map(mean).sum())
     }
 
+    /// See `StoredCollection.largest_attribute_bytes`. Fast.
+    pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
+        self.collection(uid).map_or(0, |stored| stored.largest_attribute_bytes as usize)
+    }
+
     /// Whether a collection has expired images that are not deleted yet. Fast.
     pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
         self.ask_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))

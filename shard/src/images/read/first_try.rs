@@ -3,12 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{GroupRequestHeader, ImageOutcome, PutRecord, PutRecords};
+use omma_proto::internal::v1::{GroupRequestHeader, ImageCommand, ImageOutcome, PutRecord, PutRecords};
 
 use crate::group::state_machine::StateError;
 use crate::images::apply::{command, retry};
 use crate::images::state::ImageState;
-use crate::images::store::outcomes;
+use crate::images::store::{keys, outcomes};
 
 /// What a group remembers of a put.
 #[derive(Default)]
@@ -22,6 +22,12 @@ pub(crate) struct FirstTry {
 }
 
 impl ImageState {
+    /// Whether the request id of a command has been used before. It reads one key.
+    pub(crate) fn knows_request(&self, command: &ImageCommand) -> Result<bool, StateError> {
+        let key = keys::request(outcomes::scope(command.request_scope, command.collection_uid), &command.request_id);
+        Ok(!command.request_id.is_empty() && self.data().table.get(key)?.is_some())
+    }
+
     /// Looks up `records` that have their intents. Blocks.
     pub(crate) fn first_try(
         &self,

@@ -1,7 +1,6 @@
 //! Writes records and values, and keeps the counts and digests of their collection.
 
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE};
 use omma_common::schema::stored;
 use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredValue};
 use prost::encoding::encode_varint;
@@ -54,8 +53,8 @@ pub(in crate::images) fn write_value(
     if value.version != doc && has_vector_index(collection, field) {
         batch.insert(keys::later_version(uid, field, value.version), with_checksum(&doc.to_be_bytes()));
     }
-    if matches!(field, ATTRIBUTES | FILE) {
-        collection.largest_attribute_bytes = collection.largest_attribute_bytes.max(value.bytes.len() as u64);
+    if schema_of(collection).fields.get(&field).is_some_and(stored::is_filterable) {
+        collection.largest_attribute_bytes = collection.largest_attribute_bytes.max(stored::cost(&value.bytes) as u64);
     }
     count(collection, field, doc, value, 1);
 }

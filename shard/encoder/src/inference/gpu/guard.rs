@@ -2,15 +2,18 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::error::Problem;
 use crate::pipeline::Infer;
 
 /// After a failure, larger batches are tried again so much later: another program may have needed the memory for a moment.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// A GPU hangs if it is not free for a batch within this time.
+const MAX_WAIT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 15 });
 /// So many pictures in a row whose embeddings are not finite are the GPU's fault.
 const MAX_UNUSABLE: usize = 32;
 
@@ -29,6 +32,7 @@ pub(crate) struct SharedGpu {
     state: Mutex<State>,
     /// Why the CPU has taken over. Its readers do not wait for a batch.
     failure: Mutex<Option<String>>,
+    hangs: AtomicBool,
 }
 
 struct State {
@@ -69,7 +73,7 @@ impl Infer for Guard {
     }
 
     fn is_fallback(&self) -> bool {
-        self.gpu.failure.lock().is_some()
+        self.gpu.failure().is_some()
     }
 }
 
@@ -77,12 +81,28 @@ impl SharedGpu {
     /// Batches have up to `max_batch` pictures, of which the GPU takes `limit` so far.
     pub(crate) fn new(names: [String; 2], session: Box<dyn Infer>, max_batch: usize, limit: usize) -> Arc<Self> {
         let state = Mutex::new(State { session, limit, retry_at: Instant::now() + RETRY_AFTER, unusable: 0 });
-        Arc::new(Self { names, sizes: sizes(max_batch), state, failure: Mutex::new(None) })
+        Arc::new(Self {
+            names,
+            sizes: sizes(max_batch),
+            state,
+            failure: Mutex::new(None),
+            hangs: AtomicBool::new(false),
+        })
     }
 
     /// Why the CPU has taken over, if it has.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.failure.lock().clone()
+        self.failure.lock().clone().or_else(|| self.hangs.load(Ordering::Relaxed).then(|| "a batch hangs".to_owned()))
+    }
+
+    /// `None` while the batch of another thread hangs. Nothing can end that one.
+    fn take_turn(&self) -> Option<MutexGuard<'_, State>> {
+        let turn = self.state.try_lock_for(if self.hangs.load(Ordering::Relaxed) { Duration::ZERO } else { MAX_WAIT });
+        if !self.hangs.swap(turn.is_none(), Ordering::Relaxed) && turn.is_none() {
+            let [model, device] = &self.names;
+            tracing::error!(model, device, "the GPU hangs: the CPU encodes until it answers, which may need a restart");
+        }
+        turn
     }
 
     #[cfg(test)]
@@ -92,7 +112,8 @@ impl SharedGpu {
 
     /// Embeds as many of `pictures` as the GPU takes. Each has `each` numbers.
     fn run_some(&self, pictures: &[f32], each: usize) -> Vec<Vec<f32>> {
-        let (state, count) = (&mut *self.state.lock(), pictures.len() / each);
+        let Some(mut turn) = self.take_turn() else { return Vec::new() };
+        let (state, count) = (&mut *turn, pictures.len() / each);
         let allowed = if Instant::now() < state.retry_at { state.limit } else { usize::MAX };
         let mut untried = Vec::from_iter(self.sizes.iter().copied().filter(|size| *size <= allowed));
         untried.truncate(untried.partition_point(|size| *size < count) + 1);

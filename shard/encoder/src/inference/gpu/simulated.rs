@@ -34,6 +34,7 @@ impl Simulation {
     }
 
     /// The faults `opening`, `first-run` and `wrong` show in a node's test of the GPU; `later`, `wrong-later` and `hangs` after it.
+    /// `lies` also deceives the canary.
     pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, Problem> {
         match self.fault.as_str() {
             "opening" => Err("CUDA failure 100: no CUDA-capable device is detected".into()),
@@ -58,6 +59,7 @@ impl Infer for Simulated {
         match (self.simulation.fault.as_str(), self.runs > RUNS_OF_TEST) {
             ("first-run", _) | ("later", true) => return Err("CUDA failure 719: unspecified launch failure".into()),
             ("wrong", _) | ("wrong-later", true) => embeddings.iter_mut().for_each(|embedding| embedding.reverse()),
+            ("lies", true) => embeddings[..batch - 1].iter_mut().for_each(|embedding| embedding.reverse()),
             // It gives some answers first, so that it is trusted.
             ("hangs", _) if self.runs > 2 * RUNS_OF_TEST => std::thread::sleep(Duration::from_hours(1)),
             _ => {}

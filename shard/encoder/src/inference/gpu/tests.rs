@@ -135,3 +135,32 @@ fn errors_lose_their_places_in_the_source() {
         "/src/info.cc:60 Parse : FAIL : CUDA failure 35: CUDA driver version is insufficient ; GPU=-1 ; line=67 \n";
     assert_eq!(gist(&whole.into()), "CUDA failure 35: CUDA driver version is insufficient");
 }
+
+#[test]
+fn the_cpu_takes_over_while_a_batch_hangs() {
+    /// Says that it runs, and waits until the sender is dropped.
+    struct Stuck(std::sync::mpsc::Sender<()>, std::sync::mpsc::Receiver<()>);
+    struct Constant;
+
+    impl Infer for Stuck {
+        fn run(&mut self, pictures: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+            let _ = (self.0.send(()), self.1.recv());
+            Constant.run(pictures, batch)
+        }
+    }
+
+    impl Infer for Constant {
+        fn run(&mut self, _: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, Problem> {
+            Ok(vec![vec![1.0]; batch])
+        }
+    }
+
+    let ((runs, has_begun), (release, released)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel());
+    let gpu = SharedGpu::new(Default::default(), Box::new(Stuck(runs, released)), 1, 1);
+    let [mut first, mut second] = [(); 2].map(|()| Guard { gpu: gpu.clone(), cpu: Box::new(Constant) });
+    let stuck = std::thread::spawn(move || first.run(&[0.0], 1).is_ok());
+    has_begun.recv().unwrap();
+    assert!(second.run(&[0.0], 1).is_ok() && second.is_fallback());
+    drop(release);
+    assert!(stuck.join().unwrap() && second.run(&[0.0], 1).is_ok() && !second.is_fallback());
+}
