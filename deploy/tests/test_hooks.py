@@ -145,7 +145,7 @@ def test_no_api_keys_are_created_if_the_user_has_some(tmp_path):
     hook = Hook(tmp_path, {"auth": {"existingSecret": "mine"}})
     assert hook.run().returncode == 0
     made = {path.name for path in hook.secrets.iterdir()}
-    assert made == {f"omma-tls-{part}" for part in ("ca", "public", "coordinator", "shard")}
+    assert made == {f"omma-tls-{part}" for part in ("ca", "public", "coordinator", "shard", "encoder")}
 
 
 def test_errors_of_kubernetes_are_reported(hook):

@@ -10,7 +10,9 @@ from conftest import CHART, CONNECTED, OFFLINE, ROOT, Refused, egress_ports, env
 
 
 def test_the_chart_knows_every_recommended_model():
-    sizes = re.findall(r' name: "(.+?)",.+? megabytes: (\d+),', (ROOT / "common/src/models.rs").read_text(), re.DOTALL)
+    source = (ROOT / "common/src/models.rs").read_text()
+    found = re.findall(r' name: "(.+?)",.+? (?:megabytes: (\d+),|\.\.SIGLIP2)', source, re.DOTALL)
+    sizes = [(name, megabytes or found[0][1]) for name, megabytes in found]
     known = yaml.safe_load((CHART / "files/models.yaml").read_text())
     assert sizes == [(name, str(model["megabytes"])) for name, model in known.items()]
 

@@ -74,7 +74,8 @@ def test_servers_have_three_probes(objects):
 
 
 def test_pods_end_gracefully(objects):
-    for server in servers(objects):
+    # No service leads to an encoder node, and it may vanish at any moment.
+    for server in (one for one in servers(objects) if not one["metadata"]["name"].endswith("-encoder")):
         spec = pod_of(server)["spec"]
         wait = spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
         assert wait[0] == "sleep" and int(wait[1]) + 10 < spec["terminationGracePeriodSeconds"]
@@ -134,7 +135,8 @@ def in_force(policy: dict, pod_owner: dict) -> bool:
 
 def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
     policies = [o for o in objects if o["kind"] == "NetworkPolicy"]
-    needs = {"coordinator": 7701, "shard": 7701, "credentials": 6443} | dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
+    needs = dict.fromkeys(["coordinator", "shard", "encoder"], 7701) | {"credentials": 6443}
+    needs |= dict.fromkeys(["cli", "models", "backup", "toolbox"], 7700)
     for owner in (o for o in objects if pod_of(o) and policies):
         labels = pod_of(owner)["metadata"]["labels"]
         mine = [p for p in policies if p["spec"]["podSelector"]["matchLabels"].items() <= labels.items() and in_force(p, owner)]
@@ -154,7 +156,7 @@ def test_pods_reach_what_they_need_if_all_traffic_is_denied(objects):
 
 def test_only_servers_can_be_reached(objects):
     for policy in (o for o in objects if o["kind"] == "NetworkPolicy"):
-        if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] not in ("coordinator", "shard"):
+        if policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"] not in ("coordinator", "shard", "encoder"):
             assert "ingress" not in policy["spec"], policy["metadata"]["name"]
 
 

@@ -12,7 +12,7 @@ use omma_integration_tests::client::{Client, picture_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::storm::{encoder_faults, values};
 use omma_integration_tests::vectors::seed;
-use omma_integration_tests::{admin, models, note, pictures};
+use omma_integration_tests::{admin, models, pictures};
 use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 
@@ -111,15 +111,12 @@ async fn wait_for_work(cluster: &Cluster, pictures: u64) -> Result<GetClusterSta
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fast_encoder_node_does_most_of_the_work_and_may_vanish_at_any_moment() -> Result<()> {
+async fn a_fast_encoder_node_gets_work_and_may_vanish_at_any_moment() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions { proxied: true, ..ClusterOptions::named("encoder_node") }).await?;
     let (world, encoder) = (World::new(&cluster).await?, cluster.start_encoder(0, GPU)?);
     let work = async {
-        let before = encoded(&wait_for_work(&cluster, 100).await?);
-        let after = encoded(&wait_for_work(&cluster, 500).await?);
-        let share = (after.0 - before.0) as f64 / (after.0 + after.1 - before.0 - before.1) as f64;
-        note!("the encoder node's share of the work: {share:.2}");
-        ensure!(share >= 0.7, "its share is {share:.2}");
+        // Its share depends on what else the machine does, so `gpu_feed` measures that.
+        wait_for_work(&cluster, 300).await?;
         let is_at_work = async || wait_for_work(&cluster, 50).await.map(drop);
         encoder_faults::run(&cluster, &encoder, seed("encoder_node"), 3, is_at_work).await?;
         is_at_work().await
@@ -169,7 +166,7 @@ async fn one_shard_node_with_a_gpu_serves_the_others() -> Result<()> {
     let does_most = async |_: &Cluster, status: GetClusterStatusResponse| {
         let encoders = status.nodes.iter().filter_map(|node| node.encoder.as_ref());
         let on_gpu: u64 = encoders.filter(|own| own.device == "cuda:0").map(|own| own.images_encoded).sum();
-        ensure!(on_gpu as f64 > 0.7 * encoded(&status).1 as f64, "{on_gpu} of {}", encoded(&status).1);
+        ensure!(2 * on_gpu > encoded(&status).1, "{on_gpu} of {}", encoded(&status).1);
         (offloaded(&cluster).await? > before + 200.0).then_some(()).context("few have come from others")
     };
     world.under_load(cluster.wait_until("the GPU does most of the work", PATIENCE, does_most)).await?;

@@ -54,11 +54,12 @@ async fn this_node_runs_what_a_helper_refuses_spoils_or_sits_on() {
         |loan| loan.finish(vec![f32::NAN, 1.0], Duration::ZERO, 0),
         |loan| loan.finish(vec![1.0; 3], Duration::MAX, usize::MAX),
     ];
+    let right = encode(&start(), PATIENCE).await.unwrap();
     for fault in faults {
         let pipeline = start();
         let ((_helper, mut loans), answer) = (add_helper(&pipeline, 0.001), encode(&pipeline, PATIENCE));
         fault(loans.recv().await.unwrap());
-        assert_eq!(answer.await.unwrap(), [0.0, 1.0]);
+        assert_eq!(answer.await.unwrap(), right);
         assert!(loans.is_empty());
     }
 }
